@@ -2,8 +2,7 @@
  * Reads and writes the zip files of CDK assets: deflated or stored files below 4 GiB, without encryption. Sizes and
  * offsets follow APPNOTE.TXT 6.3.10, section 4.3.
  *
- * A library such as fflate cannot replace this file. The digest of an archive identifies a working folder, so other bytes
- * would make unchanged files count as an edit of a task from an earlier release. Its reader also hides modes, times, and
+ * A library such as fflate cannot replace this file. Its reader hides modes, times, and
  * checksums, and needs the whole archive, while a listing downloads only the end.
  */
 
@@ -19,6 +18,8 @@ export interface ZipEntry {
   readonly isData?: true;
   /** The file's place in the order of modification times, from 1 to 65,535. It is absent in other archives. */
   readonly rank?: number;
+  /** The modification time itself. Releases before 0.8 neither write nor read it, so their nodes go by the rank. */
+  readonly modifiedUs?: number;
 }
 
 const LOCAL = 0x04034b50;
@@ -30,6 +31,8 @@ const MAX_COMMENT = 65_535;
 const UTF8 = 0x0800;
 /** 1980-01-01. With a constant date, equal contents result in equal files. The time of day holds the rank. */
 const DATE = 0x21;
+/** The start of our extra field in the directory: its ID, and the length of the time that follows. */
+const TIME_FIELD = Buffer.from('Sy\x08\x00', 'latin1');
 /** `unzip` holds all files in memory, and a small archive can expand to any size. */
 const MAX_BYTES = 512 * MIB;
 
@@ -37,7 +40,7 @@ export function zip(entries: readonly ZipEntry[]): Buffer {
   const parts: Buffer[] = [];
   const directory: Buffer[] = [];
   let offset = 0;
-  for (const { path, bytes, isData, rank } of entries) {
+  for (const { path, bytes, isData, rank, modifiedUs } of entries) {
     const name = Buffer.from(path, 'utf8');
     const packed = deflateRawSync(bytes);
     const common = Buffer.alloc(26);
@@ -55,7 +58,9 @@ export function zip(entries: readonly ZipEntry[]): Buffer {
     // A regular file that all users can read.
     where.writeUInt32LE(((isData ? 0o100644 : 0o100755) << 16) >>> 0, 6);
     where.writeUInt32LE(offset, 10);
-    directory.push(uint32(CENTRAL), Buffer.from([20, 3]), common, where, name);
+    const [listed, extra] = [Buffer.from(common), timeField(modifiedUs)];
+    listed.writeUInt16LE(extra.length, 24);
+    directory.push(uint32(CENTRAL), Buffer.from([20, 3]), listed, where, name, extra);
     offset += 30 + name.length + packed.length;
   }
   const size = directory.reduce((sum, part) => sum + part.length, 0);
@@ -67,6 +72,16 @@ export function zip(entries: readonly ZipEntry[]): Buffer {
   end.writeUInt32LE(offset, 16);
   return Buffer.concat([...parts, ...directory, end]);
 }
+
+function timeField(modifiedUs: number | undefined): Buffer {
+  if (modifiedUs === undefined) return Buffer.alloc(0);
+  const time = Buffer.alloc(8);
+  time.writeBigUInt64LE(BigInt(modifiedUs));
+  return Buffer.concat([TIME_FIELD, time]);
+}
+
+const timeIn = (extra: Buffer): Pick<ZipEntry, 'modifiedUs'> =>
+  extra.indexOf(TIME_FIELD) === 0 ? { modifiedUs: Number(extra.readBigUInt64LE(TIME_FIELD.length)) } : {};
 
 /**
  * Yields the entries of the directory at the end of a zip file.
@@ -84,6 +99,7 @@ function* directoryOf(file: Buffer, offset = 0) {
       packedSize: file.readUInt32LE(at + 20),
       size: file.readUInt32LE(at + 24),
       rank: file.readUInt16LE(at + 14) === DATE ? file.readUInt16LE(at + 12) : 0,
+      time: timeIn(file.subarray(at + 46 + nameLength).subarray(0, file.readUInt16LE(at + 30))),
       mode: file.readUInt16LE(at + 40),
       start: file.readUInt32LE(at + 42),
       path: file.toString('utf8', at + 46, at + 46 + nameLength),
@@ -93,16 +109,17 @@ function* directoryOf(file: Buffer, offset = 0) {
 }
 
 /**
- * Returns the checksum and the rank of each file, by its path. The end of a zip file, from `offset` on, is enough.
+ * Returns the checksum and the time of each file, by its path, apart from the repository of `--git`. The end of a zip file,
+ * from `offset` on, is enough.
  * @throws RangeError if `tail` lacks a part of the directory
  */
 export const zipListing = (tail: Buffer, offset = 0): Listing =>
   new Map(
     [...directoryOf(tail, offset)]
-      .filter(({ path }) => !path.endsWith('/'))
-      .map(({ path, size, crc, rank, mode }) => [
+      .filter(({ path }) => !path.endsWith('/') && !path.startsWith('.git/'))
+      .map(({ path, size, crc, rank, time, mode }) => [
         path,
-        { checksum: `${size} ${crc}`, rank, isExecutable: (mode & 0o100) !== 0 },
+        { checksum: `${size} ${crc}`, rank, ...time, isExecutable: (mode & 0o100) !== 0 },
       ]),
   );
 
@@ -110,7 +127,7 @@ export const zipListing = (tail: Buffer, offset = 0): Listing =>
 export function unzip(file: Buffer): ZipEntry[] {
   const entries: ZipEntry[] = [];
   let total = 0;
-  for (const { method, packedSize, size, mode, rank, start, path } of directoryOf(file)) {
+  for (const { method, packedSize, size, mode, rank, time, start, path } of directoryOf(file)) {
     if (path.endsWith('/')) continue;
     if (path.startsWith('/') || path.includes('\\') || path.split('/').includes('..')) {
       throw new RangeError(`the path ${path.slice(0, 100)} leaves the target folder`);
@@ -124,7 +141,7 @@ export function unzip(file: Buffer): ZipEntry[] {
     if (method === 0 && packedSize !== size) throw new RangeError(`${path} has two different sizes`);
     const bytes = method === 0 ? Buffer.from(packed) : inflateRawSync(packed, { maxOutputLength: Math.max(size, 1) });
     const isData = mode !== 0 && (mode & 0o100) === 0;
-    entries.push({ path, bytes, ...(isData && { isData }), ...(rank > 0 && { rank }) });
+    entries.push({ path, bytes, ...(isData && { isData }), ...(rank > 0 && { rank }), ...time });
   }
   return entries;
 }

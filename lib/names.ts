@@ -53,6 +53,10 @@ export const TASK_FEATURES: readonly string[] = [
   'clusterSecrets',
   'gpuModels',
   'disk',
+  'writableData',
+  'resultsFrom',
+  'git',
+  'containerStart',
 ];
 
 /**

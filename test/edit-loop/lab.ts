@@ -67,6 +67,8 @@ export async function openLab(format: Format = 'chunks', offers: Pick<TasksWorkl
   const reader = queueReader(store, LEASE_MS);
   let host: TasksHost | null = null;
   let count = 0;
+  /** Variables that the command line can read, but that the node in the same process does not pass on. */
+  const shell: Record<string, string> = {};
   /** A test that has timed out must not go on to capture the output of the next one. */
   const closed = new AbortController();
 
@@ -142,12 +144,15 @@ export async function openLab(format: Format = 'chunks', offers: Pick<TasksWorkl
     const { argv, env, exitCode } = process;
     const [folder, listeners] = [process.cwd(), process.stdout.listeners('error')];
     try {
-      Object.assign(process, { argv: ['node', 'synkti', ...words], env: { ...env, ...environmentOf(bucket) } });
+      Object.assign(process, {
+        argv: ['node', 'synkti', ...words],
+        env: Object.assign(Object.create(shell), env, environmentOf(bucket)),
+      });
       process.exitCode = 0;
       process.chdir(directory);
       await Promise.all(Array.from({ length: copies }, () => main(words)));
       const all = printed.stdout + printed.stderr;
-      const advice = [...all.matchAll(/(?:^ +|: )synkti ((?:submit|tasks) .*)$/gm)].map(([, text = '']) =>
+      const advice = [...all.matchAll(/(?:^ +|: )synkti ((?:submit|tasks|run) .*)$/gm)].map(([, text = '']) =>
         splitCommand(text, 'The advice'),
       );
       const said = all.replace(/\s+/g, ' ');
@@ -176,6 +181,7 @@ export async function openLab(format: Format = 'chunks', offers: Pick<TasksWorkl
   return {
     bucket,
     directory,
+    shell,
     startNode,
     synkti,
     atOnce,

@@ -33,3 +33,20 @@ export function writeUntilClosed(
     });
   };
 }
+
+/** Adds a line at the bottom of the terminal, which each other output removes. */
+export function withStatusLine(write: (text: string) => Promise<void>) {
+  let shown = '';
+  const showStatus = (line: string): void => {
+    // A line that wraps could not be removed.
+    if (line !== shown) writeOver(line.slice(0, (process.stderr.columns || 80) - 1));
+    shown = line;
+  };
+  const clearing =
+    <T>(print: (text: string) => T) =>
+    (text: string): T => {
+      showStatus('');
+      return print(text);
+    };
+  return { showStatus, write: clearing(write), say: clearing(writeError) };
+}

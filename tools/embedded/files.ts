@@ -28,6 +28,7 @@ const SOURCES = {
   'run-start.sh': { path: 'client/run/node/start.sh' },
   'run-install.py': { path: 'client/run/node/install.py' },
   'run-environment.py': { path: 'client/run/node/environment.py' },
+  'run-notebook.py': { path: 'client/run/node/notebook.py' },
   'synkti-__init__.py': { path: '../python/synkti/__init__.py' },
   'synkti-_errors.py': { path: '../python/synkti/_errors.py' },
   'synkti-_report.py': { path: '../python/synkti/_report.py' },

@@ -16,7 +16,7 @@ import { cacheName, type Fill, markIncomplete } from '../inputs/folder-cache.js'
 import { readsOutputs, writeInputsFile } from '../inputs/inputs-file.js';
 import { fillWithLocalData, localDataBytes } from '../inputs/local-data.js';
 import type { OutputFolder } from '../inputs/producers.js';
-import { prepareWorkdir, SETUP_LOG } from '../inputs/workdir.js';
+import { type Contents, type PreparedWorkdir, prepareWorkdir, SETUP_LOG } from '../inputs/workdir.js';
 import { LiveLog } from '../output/live-log.js';
 import type { ProgramExit } from '../program/program.js';
 import { stampData } from './data-links.js';
@@ -41,7 +41,7 @@ export class ExecutionInputs {
   dataBytes = 0;
   /** Stays true as long as every folder that the task needs was already in the cache. */
   isWarm = true;
-  /** The paths of the cached folders in use: first the data, then the workdir and its setup. */
+  /** The paths of the cached folders that the task sees: first the data, then the workdir and its setup. */
   readonly cachedFolders: string[] = [];
   readonly #options: ExecutionContext;
   readonly #signal: AbortSignal;
@@ -89,6 +89,7 @@ export class ExecutionInputs {
     for (const { url, fill, version, localName } of sources) {
       // The URL of local data contains its version already.
       const { folder } = await this.#acquireCachedFolder(url, fill, localName === undefined ? version : '');
+      this.cachedFolders.push(folder);
       data.push({ folder, version });
       if (localName !== undefined && spec.work.kind === 'process' && !users.isEnabled) {
         this.#writableData.push({ folder, name: localName, stamps: await stampData(folder) });
@@ -116,13 +117,19 @@ export class ExecutionInputs {
     return { url, bytes: totalBytes(objects), version, fill: fillWithData(listing, downloader), outputs };
   }
 
-  /** Copies the user's working folder to `target`, and returns the variables that the copy needs. */
-  async copyWorkdir(workdir: Workdir, sharedVariables: Environment, target: string): Promise<Environment> {
+  /** Copies the user's working folder to `target`. */
+  async copyWorkdir(workdir: Workdir, sharedVariables: Environment, target: string): Promise<PreparedWorkdir> {
     const { downloader, users, processPath } = this.#options;
     const access = await this.requestAccess('host', sharedVariables);
     const environment = { ...sharedVariables, ...access.environment };
-    const acquire = async (source: string, fill: Fill, runsSetup: boolean): Promise<string> =>
-      runsSetup ? this.#acquireSetup(source, fill) : (await this.#acquireCachedFolder(source, fill)).folder;
+    const acquire = async (source: string, fill: Fill, contents: Contents): Promise<string> => {
+      const folder =
+        contents === 'setup'
+          ? await this.#acquireSetup(source, fill)
+          : (await this.#acquireCachedFolder(source, fill)).folder;
+      if (contents !== 'archive') this.cachedFolders.push(folder);
+      return folder;
+    };
     return prepareWorkdir({ workdir, downloader, users, environment }, acquire, target, processPath);
   }
 
@@ -140,7 +147,7 @@ export class ExecutionInputs {
       const path = [...stamps.keys(), ...now.keys()].find((one) => stamps.get(one) !== now.get(one));
       if (path === undefined) continue;
       await markIncomplete(folder);
-      problem ??= `${quote(path)} of the data ./${name} was changed, but data is read-only on a node in AWS. Write to a copy`;
+      problem ??= `${quote(path)} of the data ./${name} was changed, but data is read-only where tasks share it. Write to a copy`;
     }
     return problem === null ? exit : { ...exit, exitCode: exit.exitCode === 0 ? null : exit.exitCode, problem };
   }
@@ -181,7 +188,6 @@ export class ExecutionInputs {
     const name = cacheName(source, version);
     const { folder, warm } = await this.#options.cache.acquire(name, fill, this.#signal);
     this.#cacheNames.push(name);
-    this.cachedFolders.push(folder);
     this.isWarm &&= warm;
     return { folder, warm };
   }

@@ -2,6 +2,7 @@
 import { mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { deviceVariables } from '../../../core/sizes/gpus.js';
+import { withValues } from '../../../core/tasks/queue/arrays/placeholders.js';
 import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/files/task-folders.js';
 import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
 import { threadVariables } from '../../../core/tasks/threads.js';
@@ -121,7 +122,7 @@ export function buildEnvironment(
 }
 
 function describeContainer(
-  { image, args, gpus }: ContainerWork,
+  { image, args, gpus, directory = '.', hasPlaceholders }: ContainerWork,
   options: ExecutionContext,
   prepared: Preparation,
 ): Omit<ContainerOptions, 'signal'> {
@@ -131,7 +132,7 @@ function describeContainer(
     name: `synkti-task-${taskKey(spec)}.${fencingToken}`,
     task: taskKey(spec),
     image,
-    args,
+    args: hasPlaceholders === true ? withValues(args, Object.keys(spec.each ?? {}), spec.environment) : args,
     user: useImageUser ? null : `${process.geteuid?.()}:${process.getegid?.()}`,
     network: needsInstanceMetadata ? 'host' : 'bridge',
     hosts: prepared.access.hosts,
@@ -142,7 +143,7 @@ function describeContainer(
     // Data loaders pass their batches through shared memory. What they use counts toward the container's memory limit.
     shmSizeMiB: workload.shmSizeMiB ?? Math.max(DOCKER_DEFAULT_SHM_MIB, spec.memoryMiB),
     environment: { ...(useImageUser ? {} : ACCOUNT_VARIABLES), ...buildEnvironment(options, prepared) },
-    workingDirectory: spec.workdir === undefined ? null : CONTAINER_FOLDERS.workFolder,
+    workingDirectory: spec.workdir === undefined ? null : join(CONTAINER_FOLDERS.workFolder, directory),
     mounts: listMounts(options, prepared),
     logPath: prepared.folders.logPath,
   };

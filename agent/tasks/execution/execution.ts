@@ -220,6 +220,7 @@ export class Execution {
     await this.#monitor?.close();
     if (!this.#isNotified && this.#stopTimeoutMs === Number.POSITIVE_INFINITY) {
       if (exit.exitCode === 0 && this.#options.spec.output === undefined) await this.#workFolder.noteDiscarded();
+      if (this.#monitor !== null && this.#user === null) await this.#workFolder.noteFilesBeside();
       // A client reads the notes for the last time when it sees the end. A drain has no time to wait for them.
       await this.#notes.flush();
     }

@@ -135,11 +135,11 @@ async function copyCheckpoint(options: Inheritance, source: Source): Promise<Che
     );
   }
   await noteLeftOutputs(options, old, folder);
-  if (folder === '.' && spec.workdir?.setup !== undefined) await noteSetupFiles(options, after);
+  if (folder === '.' && spec.workdir?.setup !== undefined) await noteSetupFiles(options, change.after);
   return inherited;
 }
 
-/** Lists the links to local data that lie in the checkpoint folder. */
+/** Lists the files of local data that lie in the checkpoint folder. */
 async function listLinks({ downloader, signal }: Inheritance, spec: TaskSpec): Promise<Listing> {
   if (checkpointPathOf(spec) !== '.' || spec.workdir?.dataLinks === undefined) return new Map();
   // As in the submission, all data counts as new if the source's listing is gone.

@@ -1,6 +1,7 @@
 /**
- * The contents of an execution's working folder. The workdir and the setup provide them, a checkpoint adds to them, and
- * the task changes them. This class fills the folder in that order, and knows which files are the task's own.
+ * The contents of an execution's working folder. The workdir, the setup, local data, and the results of other tasks provide
+ * them, a checkpoint adds to them, and the task changes them.
+ * This class fills the folder in that order, and knows which files are the task's own.
  */
 
 import { mkdir } from 'node:fs/promises';
@@ -14,6 +15,7 @@ import { isAtOrBelow, toRaw } from '../../../core/tasks/queue/files/file-names.j
 import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/files/task-folders.js';
 import { taskKey, type Workdir } from '../../../core/tasks/queue/task.js';
 import type { KeepReason } from '../../../core/tasks/worker/port.js';
+import { several } from '../../../core/text/format.js';
 import { SECOND_MS } from '../../../core/units.js';
 import { Damaged } from '../bucket/download.js';
 import type { CheckpointsOptions } from '../checkpoint/checkpoint.js';
@@ -22,22 +24,27 @@ import { restoreOverlay } from '../checkpoint/overlay.js';
 import { describeRestored, restoredBytes, restoreFiles, restoreFolderModes } from '../checkpoint/restore.js';
 import { CLOCK_TICK_MS } from '../checkpoint/staging.js';
 import { Baseline, isBytecodeCache } from '../files/baseline.js';
+import { correctFuture, folderTimes, justBefore, setTimes, type Times } from '../files/provided-times.js';
 import { type Skips, scanFolder } from '../files/scan.js';
 import { FileKeeper, type Selection } from '../output/kept-files.js';
 import { type ProvidedFiles, readProvidedFiles, saveOutput } from '../output/output.js';
 import type { Mount } from '../output/output-links.js';
 import { changeOwner } from '../program/task-users.js';
-import { linkData } from './data-links.js';
-import { type ExecutionFolders, rejectLinks, type TaskFolders } from './execution-folders.js';
+import { provideData } from './data-links.js';
+import { type ExecutionFolders, listBesideWork, rejectLinks, type TaskFolders } from './execution-folders.js';
 import type { Environment, ExecutionInputs } from './execution-inputs.js';
 import type { ExecutionContext } from './execution-options.js';
 import { refuseOversizedData } from './full-disk.js';
 import { inheritCheckpoint } from './inherit.js';
+import { layResults, noteShadowedOutputs } from './result-layers.js';
 
 export type InitialState = Pick<CheckpointsOptions, 'origin' | 'restored' | 'preparedMs' | 'baseline' | 'overlay'>;
 
 /** The working folder is also the home folder, in which programs keep their caches and settings under such names. */
 const isHidden: Skips = (rawPath) => /(^|\/)\.[^/]*$/.test(rawPath);
+
+/** A workdir has at most this many files. A checkpoint need not grow by those of large data too. */
+const MAX_STORED_TIMES = 20_000;
 
 export class WorkFolder {
   readonly #options: ExecutionContext;
@@ -46,6 +53,10 @@ export class WorkFolder {
   readonly #signal: AbortSignal;
   readonly #keeper: FileKeeper;
   #providedOutput: ProvidedFiles = new Map();
+  /** The raw paths of the files that have the user's times. */
+  #dated: ReadonlySet<string> = new Set();
+  /** The times in place of those that lie in the future. */
+  #corrected: Times = new Map();
   #origin: CheckpointOrigin | null = null;
   /** It is null for a task with `suspend`, whose program runs the setup itself, and keeps its own list. */
   #baseline: Baseline | null = null;
@@ -69,8 +80,22 @@ export class WorkFolder {
   /** Gives the task its own copy of the user's folder, and returns the variables that the copy needs. */
   async provide(workdir: Workdir | undefined, sharedVariables: Environment): Promise<Environment> {
     const { workFolder, outputFolder } = this.#folders;
-    const variables = workdir === undefined ? {} : await this.#inputs.copyWorkdir(workdir, sharedVariables, workFolder);
-    await linkData(this.#folders, this.#options.spec.workdir?.dataLinks, this.#inputs.cachedFolders);
+    const { spec } = this.#options;
+    if (workdir === undefined) return {};
+    const { variables, times: archived } = await this.#inputs.copyWorkdir(workdir, sharedVariables, workFolder);
+    const placing = { ...this.#options, ...this.#folders, cached: this.#inputs.cachedFolders };
+    const ofData = await provideData(placing);
+    const layering = { ...placing, sent: new Map([...archived, ...ofData]) };
+    const ofResults = await layResults(layering);
+    await noteShadowedOutputs(layering);
+    const nowUs = Date.now() * 1_000;
+    // The user can have edited a file before the old task's last save. Only the checkpoint `.` knows which files those are.
+    const isEdited = sourceOf(spec) !== null && checkpointPathOf(spec) !== '.';
+    const given = new Map([...(isEdited ? justBefore(archived, nowUs) : archived), ...ofData, ...ofResults]);
+    this.#corrected = correctFuture(given, nowUs);
+    const times = new Map([...given, ...this.#corrected]);
+    await setTimes(workFolder, new Map([...times, ...folderTimes(times)]));
+    this.#dated = new Set([...times.keys()].map(toRaw));
     if (outputFolder !== workFolder) this.#providedOutput = await readProvidedFiles(outputFolder, workFolder);
     return variables;
   }
@@ -95,7 +120,11 @@ export class WorkFolder {
     };
     const origin = restore && (await readOrigin(downloader, taskKey(spec), restore, signal).catch(explain));
     const overlay = path === '.' ? this.#describeOverlay(origin?.manifest.details.overlay, visible) : null;
-    this.#baseline = await Baseline.read(workFolder, overlay ?? undefined);
+    this.#baseline = await Baseline.read(workFolder, {
+      overlay: overlay ?? undefined,
+      dated: this.#dated,
+      ignores: this.#ignores,
+    });
     [this.#origin, this.#overlay] = [origin, overlay];
     if (origin !== null) {
       const bytes = restoredBytes(origin.manifest);
@@ -136,7 +165,7 @@ export class WorkFolder {
       visibleFolder: visible.outputFolder,
       mounts: this.#mounts(visible, ['checkpointFolder', 'workFolder']),
       providedFiles: this.#providedOutput,
-      ...(folders.outputFolder === folders.workFolder && { skips: await this.#skips().catch(() => isBytecodeCache) }),
+      ...(folders.outputFolder === folders.workFolder && { skips: await this.#skips().catch(() => this.#ignores) }),
       prefix,
       uploader,
       signal: this.#signal,
@@ -183,6 +212,20 @@ export class WorkFolder {
     if (scanned?.ok && scanned.value.files.size > 0) note(discardedText([...scanned.value.files.keys()]));
   }
 
+  /** In AWS, the program would have failed, because it cannot write there. */
+  async noteFilesBeside(): Promise<void> {
+    const { spec, note } = this.#options;
+    const paths = spec.suspend === true ? [] : await listBesideWork(this.#folders).catch(() => []);
+    if (paths.length === 0) return;
+    note(
+      `Discarded what the task wrote outside the folder that was sent: ${several(paths)}. To keep such files, send the parent folder, as "--project .." does.`,
+    );
+  }
+
+  /** Git rewrites its index even in commands that only read, so the repository of `--git` is never the task's own. */
+  readonly #ignores: Skips = (rawPath) =>
+    isBytecodeCache(rawPath) || (rawPath === '.git' && this.#options.spec.requires?.includes('git') === true);
+
   /** A task with `suspend` has no checkpoint folder. */
   get #checkpointPath(): string | undefined {
     const { spec } = this.#options;
@@ -216,7 +259,7 @@ export class WorkFolder {
   async #skips(): Promise<Skips> {
     if (this.#baseline !== null) return this.#baseline.skipsFor(await this.#baseline.refresh());
     const untouched = await this.listUntouched?.();
-    return (rawPath) => untouched?.has(rawPath) === true || isBytecodeCache(rawPath);
+    return (rawPath) => untouched?.has(rawPath) === true || this.#ignores(rawPath);
   }
 
   /**
@@ -226,10 +269,14 @@ export class WorkFolder {
   #describeOverlay(earlier: Overlay | undefined, visible: TaskFolders): Omit<Overlay, 'deleted'> {
     const source = this.#options.spec.workdir?.sha256 ?? null;
     const nowUs = (Math.floor(Date.now() / SECOND_MS) - 1) * 1_000_000;
+    const corrected = [...this.#corrected]
+      .slice(0, MAX_STORED_TIMES)
+      .map(([path, modifiedUs]) => ({ path: toRaw(path), modifiedUs }));
+    const times = earlier?.source === source ? (earlier.times ?? []) : corrected;
     return {
       source,
       providedUs: earlier?.source === source ? earlier.providedUs : nowUs,
-      ...(earlier?.source === source && earlier.times && { times: earlier.times }),
+      ...(times.length > 0 && { times }),
       places: [dirname(visible.workFolder), ...this.#inputs.cachedFolders].map(toRaw),
     };
   }

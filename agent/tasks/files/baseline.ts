@@ -18,40 +18,48 @@ import { childPath, type FolderScan, parentOf, type Skips } from './scan.js';
 /** The provided entries that are known to be touched. A set never changes, so a snapshot can rely on it. */
 export type Touched = ReadonlySet<string>;
 
-/** The ranked files of a workdir have earlier times: see `rankedTimeUs`. */
-const RANKED_UNTIL_MS = BigInt(Date.UTC(2001, 0));
-
 /** A setup can install very many files, so the loops yield after this many. Otherwise, lease renewals would wait. */
 const BATCH_SIZE = 64;
 
 /** Python rebuilds these folders, and writes them beside each module that it imports, also beside those of a setup. */
 export const isBytecodeCache: Skips = (rawPath) => /(^|\/)__pycache__$/.test(rawPath);
 
+interface BaselineOptions {
+  /** It has the modification times to give to the entries first. */
+  readonly overlay?: Pick<Overlay, 'providedUs' | 'times'> | undefined;
+  /** These entries have the user's times. They keep them, unless the overlay names the entry. */
+  readonly dated?: ReadonlySet<string>;
+  /** The entries that count neither as provided nor as the task's own. */
+  readonly ignores?: Skips;
+}
+
 export class Baseline {
   readonly #folder: string;
+  readonly #ignores: Skips;
   /** The metadata of each provided entry, as one text. */
   readonly #stamps = new Map<string, string>();
   #touched: Touched = new Set();
   #count = 0;
 
-  private constructor(folder: string) {
+  private constructor(folder: string, ignores: Skips) {
     this.#folder = folder;
+    this.#ignores = ignores;
   }
 
-  /**
-   * Takes all entries of the folder as provided. None of the task's processes may be running.
-   * @param overlay has the modification times to give to the entries first. An entry with the time of a rank keeps it,
-   *   unless the overlay names the entry.
-   */
-  static async read(folder: string, overlay?: Pick<Overlay, 'providedUs' | 'times'>): Promise<Baseline> {
-    const baseline = new Baseline(folder);
+  /** Takes all entries of the folder as provided. None of the task's processes may be running. */
+  static async read(
+    folder: string,
+    { overlay, dated, ignores = isBytecodeCache }: BaselineOptions = {},
+  ): Promise<Baseline> {
+    const baseline = new Baseline(folder, ignores);
     await baseline.#addChildren('');
     if (overlay === undefined) return baseline;
     const times = new Map(overlay.times?.map(({ path, modifiedUs }) => [path, modifiedUs]));
     // A new time changes the metadata of all hard links to a file, so the times come before all stamps.
     await baseline.#forEach((rawPath) => {
-      const isRanked = (baseline.#stat(rawPath)?.mtimeMs ?? 0n) < RANKED_UNTIL_MS;
-      const modifiedUs = isRanked ? times.get(rawPath) : Math.max(overlay.providedUs, times.get(rawPath) ?? 0);
+      const modifiedUs = dated?.has(rawPath)
+        ? times.get(rawPath)
+        : Math.max(overlay.providedUs, times.get(rawPath) ?? 0);
       if (modifiedUs !== undefined) setTime(joinRaw(folder, rawPath), modifiedUs);
     });
     await baseline.#stampAll();
@@ -68,7 +76,7 @@ export class Baseline {
 
   /** Returns the filter for a scan of the task's own entries. */
   skipsFor(touched: Touched): Skips {
-    return (rawPath) => (this.#stamps.has(rawPath) ? !touched.has(rawPath) : isBytecodeCache(rawPath));
+    return (rawPath) => (this.#stamps.has(rawPath) ? !touched.has(rawPath) : this.#ignores(rawPath));
   }
 
   /** Looks for entries that were touched since the last call. If there is none, it returns the same set again. */
@@ -138,7 +146,7 @@ export class Baseline {
     for (const name of listFolder(joinRaw(this.#folder, folder))) {
       if (++this.#count % BATCH_SIZE === 0) await nextTurn();
       const rawPath = childPath(folder, name);
-      const stats = isBytecodeCache(rawPath) ? undefined : this.#stat(rawPath);
+      const stats = this.#ignores(rawPath) ? undefined : this.#stat(rawPath);
       if (stats !== undefined) this.#stamps.set(rawPath, stampOf(stats));
       if (stats?.isDirectory()) await this.#addChildren(rawPath);
     }

@@ -4,21 +4,21 @@
  *     download -> unpack -> run the setup command    once per node, in the folder cache
  *     copy                                           once per execution
  *
- * The cached folder contains `work` and, after a setup, `python`. The latter is a virtual environment that is active
+ * A cached folder contains `work` and, after a setup, `python`. The latter is a virtual environment that is active
  * during the setup and in the tasks, so `pip install` needs no privileges and changes nothing outside. Tasks share the
  * virtual environment and cannot modify it.
  *
- * With `setupFiles`, the setup runs in a second cached folder that has only these files. That folder is named after
- * their digest, so all working folders with the same setup files share it. The node computes the digest, because a task
- * that could claim a digest would decide what the tasks of others run.
+ * The setup runs in a second cached folder, which has the `setupFiles`, or else all files. That folder is named after
+ * their digest without times, so all working folders with the same setup files share it. The node computes the digest,
+ * because a task that could claim a digest would decide what the tasks of others run.
  */
 
 import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { appendFile, chmod, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { appendFile, chmod, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { unzip, zip } from '../../../aws/zip.js';
-import { rankedTimeUs } from '../../../core/tasks/continuation/edits.js';
+import { archivedTimeUs } from '../../../core/tasks/continuation/edits.js';
 import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
 import { workdirKey } from '../../../core/tasks/queue/keys.js';
 import type { Workdir } from '../../../core/tasks/queue/task.js';
@@ -30,6 +30,7 @@ import { workloadPidFile } from '../../drivers/process-group.js';
 import { Damaged, type Downloader } from '../bucket/download.js';
 import { RUNNABLE_DATA_MODE } from '../files/modes.js';
 import { setTime } from '../files/open-folder.js';
+import { type Times, withoutRewritten } from '../files/provided-times.js';
 import { type Program, startProcess } from '../program/program.js';
 import { changeOwner, cleanUpUser, runCommand, type TaskUsers } from '../program/task-users.js';
 import type { Fill, FillTarget } from './folder-cache.js';
@@ -55,42 +56,72 @@ class SetupFailed extends Error {
 
 type Files = ReturnType<typeof unzip>;
 
-/** The files of `setupFiles`. Equal files give an equal archive, because it has no times. */
+/** The files that the setup sees. */
 const SETUP_ARCHIVE = 'setup.zip';
+const SETUP_DIGEST = 'setup.sha256';
+/** The times with which the files were unpacked. */
+const TIMES = 'times.json';
 /** The output of the setup stays in its folder, for the tasks that use the folder later. */
 export const SETUP_LOG = 'setup.log';
 const MAX_OUTPUT_BYTES = MIB;
 /** The time between SIGTERM and SIGKILL when a setup is canceled because no task needs the folder any longer. */
 const STOP_TIMEOUT_MS = 5 * SECOND_MS;
 
-/** Returns the path of a folder in the node's cache, and fills it first if the cache lacks it. */
-type Acquire = (name: string, fill: Fill, runsSetup: boolean) => Promise<string>;
+/** What a cached folder has. No task sees one that has only an archive. */
+export type Contents = 'archive' | 'files' | 'setup';
 
-/** Gives an execution its copy of the working folder. Returns the variables that activate the virtual environment. */
+/** Returns the path of a folder in the node's cache, and fills it first if the cache lacks it. */
+type Acquire = (name: string, fill: Fill, contents: Contents) => Promise<string>;
+
+export interface PreparedWorkdir {
+  /** They activate the virtual environment. */
+  readonly variables: Readonly<Record<string, string>>;
+  /** The times that the caller must give to the user's files. */
+  readonly times: Times;
+}
+
+/** Gives an execution its copy of the working folder. */
 export async function prepareWorkdir(
   options: WorkdirOptions,
   acquire: Acquire,
   target: string,
   searchPath?: string,
-): Promise<Readonly<Record<string, string>>> {
-  const { setup, setupFiles } = options.workdir;
-  const unpacked = await acquire(
-    workdirName(options.workdir),
-    fillWithWorkdir(options),
-    setup !== undefined && setupFiles === undefined,
+): Promise<PreparedWorkdir> {
+  const { sha256, setup, setupFiles } = options.workdir;
+  const seesAll = setup !== undefined && setupFiles === undefined;
+  const name = seesAll ? `archive ${sha256}` : workdirName(options.workdir);
+  const unpacked = await acquire(name, fillWithWorkdir(options), seesAll ? 'archive' : 'files');
+  const times = await readTimes(unpacked);
+  if (!seesAll) await copyWorkdir(unpacked, target);
+  if (setup === undefined) return { variables: {}, times };
+  const archive = join(unpacked, SETUP_ARCHIVE);
+  // A folder of an earlier agent lacks the digest, but its archive has no times.
+  const digest = await readFile(join(unpacked, SETUP_DIGEST), 'utf8').catch(async () =>
+    digestOf(await readFile(archive)),
   );
-  const variables = await copyWorkdir(unpacked, target, searchPath);
-  if (setup === undefined || setupFiles === undefined) return variables;
-  const archive = await readFile(join(unpacked, SETUP_ARCHIVE));
-  const digest = createHash('sha256').update(archive).digest('hex');
   const fill: Fill = async (fillTarget) => {
+    // A previous agent may have left a setup running in this folder.
     workloadPidFile(fillTarget.scratch, 'task').killOrphans();
-    await writeFiles(unzip(archive), join(fillTarget.folder, 'work'));
+    await writeFiles(await unpack(archive), fillTarget.folder);
     await runSetup(setup, options, fillTarget);
   };
-  const prepared = await acquire(`setup ${digest} ${setup}`, fill, true);
+  const prepared = await acquire(`${seesAll ? 'workdir' : 'setup'} ${digest} ${setup}`, fill, 'setup');
   // This copy comes second, because only a setup can create links, and a later copy would follow them.
-  return copyWorkdir(prepared, target, searchPath);
+  await copyWorkdir(prepared, target);
+  return {
+    variables: existsSync(join(prepared, 'python', 'bin')) ? venvVariables(prepared, searchPath) : {},
+    times: await withoutRewritten(target, times, await readTimes(prepared)),
+  };
+}
+
+const digestOf = (content: Buffer | string): string => createHash('sha256').update(content).digest('hex');
+
+const readTimes = async (folder: string): Promise<Times> =>
+  new Map(existsSync(join(folder, TIMES)) ? JSON.parse(await readFile(join(folder, TIMES), 'utf8')) : []);
+
+function writeTimes(files: Files, folder: string): Promise<void> {
+  const times = files.map((file) => [file.path, archivedTimeUs(file)]).filter(([, us]) => us !== undefined);
+  return writeFile(join(folder, TIMES), JSON.stringify(times), { mode: 0o600 });
 }
 
 export const fillWithWorkdir =
@@ -98,8 +129,6 @@ export const fillWithWorkdir =
   async (target) => {
     const { workdir, downloader } = options;
     const { folder, scratch, signal, freeUpSpace } = target;
-    // A previous agent may have left a setup running in this folder.
-    workloadPidFile(scratch, 'task').killOrphans();
     const archive = join(scratch, 'workdir.zip');
     await rm(archive, { force: true });
     // The archive and its unpacked files are on the disk at the same time.
@@ -107,13 +136,24 @@ export const fillWithWorkdir =
     const from = { bucket: null, key: workdirKey(workdir.sha256) };
     await downloader.downloadFile(from, workdir.bytes, workdir.sha256, archive, signal);
     const files = await unpack(archive);
-    await writeFiles(files, join(folder, 'work'));
     const { setup, setupFiles } = workdir;
+    const store = (name: string, content: Buffer | string) => writeFile(join(folder, name), content, { mode: 0o600 });
+    if (setup === undefined) return writeFiles(files, folder);
     if (setupFiles !== undefined) {
-      // Ranks depend on the other files too. In the archive, they would change its digest and repeat the setup.
+      await writeFiles(files, folder);
       const needed = files.filter(({ path }) => setupFiles.some((top) => isAtOrBelow(path, top)));
-      await writeFile(join(folder, SETUP_ARCHIVE), zip(needed.map(({ rank: _, ...file }) => file)), { mode: 0o600 });
-    } else if (setup !== undefined) await runSetup(setup, options, target);
+      await store(SETUP_ARCHIVE, zip(needed));
+      return store(SETUP_DIGEST, digestOf(zip(needed.map(({ rank: _, modifiedUs: __, ...file }) => file))));
+    }
+    await writeTimes(files, folder);
+    await chmod(archive, 0o600);
+    await rename(archive, join(folder, SETUP_ARCHIVE));
+    // A task of an earlier release keeps the path of its virtual environment, which its checkpoint can contain.
+    if (files.every(({ modifiedUs }) => modifiedUs === undefined)) return store(SETUP_DIGEST, workdir.sha256);
+    await store(
+      SETUP_DIGEST,
+      digestOf(JSON.stringify(files.map(({ path, bytes, isData }) => [path, digestOf(bytes), isData]))),
+    );
   };
 
 async function unpack(archive: string): Promise<Files> {
@@ -125,15 +165,18 @@ async function unpack(archive: string): Promise<Files> {
 }
 
 /** The paths need no check here, because `unzip` rejects any that would leave the folder. */
-async function writeFiles(files: Files, folder: string): Promise<void> {
+async function writeFiles(files: Files, cachedFolder: string): Promise<void> {
+  const folder = join(cachedFolder, 'work');
+  await writeTimes(files, cachedFolder);
   await mkdir(folder, { mode: 0o700 });
   const createdFolders = new Set<string>();
-  for (const { path, bytes, isData, rank } of files) {
+  for (const { path, bytes, isData, ...times } of files) {
     const parent = join(folder, dirname(path));
     if (!createdFolders.has(parent)) await mkdir(parent, { recursive: true });
     createdFolders.add(parent);
     await writeFile(join(folder, path), bytes, { mode: isData ? RUNNABLE_DATA_MODE : 0o755 });
-    if (rank !== undefined) setTime(join(folder, path), rankedTimeUs(rank));
+    const modifiedUs = archivedTimeUs(times);
+    if (modifiedUs !== undefined) setTime(join(folder, path), modifiedUs);
   }
 }
 
@@ -211,18 +254,12 @@ export function venvVariables(cachedFolder: string, searchPath = process.env.PAT
   };
 }
 
-/** Copies the cached files to an execution. Returns the variables that activate the virtual environment, if any. */
-async function copyWorkdir(
-  cachedFolder: string,
-  target: string,
-  searchPath?: string,
-): Promise<Readonly<Record<string, string>>> {
+async function copyWorkdir(cachedFolder: string, target: string): Promise<void> {
   // On file systems that support it, the copies share their disk blocks.
   const copy = process.platform === 'linux' ? ['cp', '-a', '--reflink=auto'] : ['cp', '-a'];
   if (!(await runCommand([...copy, `${join(cachedFolder, 'work')}/.`, target]))) {
     throw new Error('cannot copy the working folder. The disk may be full');
   }
-  return existsSync(join(cachedFolder, 'python', 'bin')) ? venvVariables(cachedFolder, searchPath) : {};
 }
 
 /** If the error comes from a failed setup, appends that setup's output to a task's log. */

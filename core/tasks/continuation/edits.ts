@@ -15,7 +15,13 @@ import { isAtOrBelow, toRaw } from '../queue/files/file-names.js';
  */
 export type Listing = ReadonlyMap<
   string,
-  { readonly checksum: string; readonly rank: number; readonly isExecutable?: boolean; readonly isLink?: boolean }
+  {
+    readonly checksum: string;
+    readonly rank: number;
+    readonly modifiedUs?: number;
+    readonly isExecutable?: boolean;
+    readonly isLink?: boolean;
+  }
 >;
 
 export interface Edit {
@@ -106,8 +112,17 @@ export function withoutEdited(state: SavedState, edits: readonly Edit[]): SavedS
   };
 }
 
-/** The ranked files of a workdir have times in the year 2000, one second apart, which are the same on each node. */
-export const rankedTimeUs = (rank: number): number => (Date.UTC(2000, 0) + rank * 1_000) * 1_000;
+/**
+ * Returns the time that each node gives to a file of a workdir. An archive from before 0.8 has at most ranks, which become
+ * times in the year 2000, one second apart.
+ */
+export const archivedTimeUs = ({
+  rank = 0,
+  modifiedUs,
+}: {
+  readonly rank?: number;
+  readonly modifiedUs?: number;
+}): number | undefined => modifiedUs ?? (rank === 0 ? undefined : (Date.UTC(2000, 0) + rank * 1_000) * 1_000);
 
 /** The edited files keep their order, and 20,000 of them fit into the last fifth of a second. */
 const EDIT_STEP_US = 10;
@@ -129,8 +144,10 @@ export function rebaseOverlay(state: SavedState, { before, after, edits, source,
   const { overlay } = state.details;
   if (overlay === undefined) return state;
   const times = new Map(overlay.times?.map(({ path, modifiedUs }) => [path, modifiedUs]));
-  for (const [path, { rank }] of before)
-    if (rank > 0 && !times.has(toRaw(path))) times.set(toRaw(path), rankedTimeUs(rank));
+  for (const [path, file] of before) {
+    const modifiedUs = times.get(toRaw(path)) ?? archivedTimeUs(file);
+    if (modifiedUs !== undefined) times.set(toRaw(path), modifiedUs);
+  }
   const rankOf = ({ path }: Edit): number => after.get(path)?.rank ?? 0;
   const ranks = [...new Set(edits.map(rankOf))].sort((a, b) => b - a);
   const ageByRank = new Map(ranks.map((rank, place) => [rank, place * EDIT_STEP_US]));
@@ -142,8 +159,8 @@ export function rebaseOverlay(state: SavedState, { before, after, edits, source,
     if (edit.kind !== 'changed') for (const parent of ancestorsOf(edit.path).slice(-1)) changedFolders.add(parent);
   }
   for (const path of changedFolders) times.set(toRaw(path), nowUs);
-  // A node gives each file the time of its rank anyway, so only other times need to be stored.
-  for (const [path, { rank }] of after) if (times.get(toRaw(path)) === rankedTimeUs(rank)) times.delete(toRaw(path));
+  // A node gives each file the time of its archive anyway, so only other times need to be stored.
+  for (const [path, file] of after) if (times.get(toRaw(path)) === archivedTimeUs(file)) times.delete(toRaw(path));
 
   // The user can put a new file into a folder that the task has deleted. Its other files then stay deleted.
   const written = edits.flatMap(({ path, kind }) => (kind === 'removed' ? [] : toRaw(path)));

@@ -20,7 +20,7 @@ import { memberId } from './arrays/member-id.js';
 import { BOUNDS, producerOf } from './fields.js';
 import { storedFolder } from './files/task-folders.js';
 import { arrayIndexes } from './input/array-input.js';
-import { type AddData, type DataLinks, resolveData } from './input/data-input.js';
+import { type AddData, type DataLinks, overlaps, resolveData } from './input/data-input.js';
 import { spellingNotes } from './input/spellings.js';
 import { type InputContext, rejectUnknownKeys } from './input/task-input.js';
 import { withSpellings } from './input/task-json.js';
@@ -28,7 +28,7 @@ import { requiredFeatures, storedOptions, type TaskInput, taskInputReaders } fro
 import { taskTexts } from './input/task-texts.js';
 import { withGpuModels } from './nodes/request-fields.js';
 import { MAX_SPEC_TEXT } from './parse.js';
-import { type CheckpointSpec, newTaskSpec, type TaskSpec, type TaskWork, type Workdir } from './task.js';
+import { type CheckpointSpec, newTaskSpec, requiring, type TaskSpec, type TaskWork, type Workdir } from './task.js';
 
 const MAX_TASKS_PER_SUBMISSION = 100_000;
 
@@ -208,9 +208,10 @@ function toTaskSpec(written: TaskInput, ctx: SubmissionContext): TaskSpec {
     continues: input.continue === undefined ? undefined : { id: input.continue, sources: [] },
     combinations: indexes !== null && indexes.length < combinations ? combinations : undefined,
   };
-  return newTaskSpec(
+  const task = newTaskSpec(
     new Field('', { ...fields, maxRunning: input.array?.maxRunning, requires: requiredFeatures(input) }),
   );
+  return dataLinks?.some(({ path }) => overlaps(path, input.output)) ? requiring(task, 'writableData') : task;
 }
 
 /** A task that only names models would otherwise get such a node, but none of its GPUs. */

@@ -34,7 +34,8 @@ import {
   wallTime,
 } from './fields.js';
 import { readPathList } from './files/path-list.js';
-import { featureNames, rejectUnknownFeatures } from './nodes/features.js';
+import { RESULT_LAYER } from './files/result-layers.js';
+import { type Feature, featureNames, rejectUnknownFeatures } from './nodes/features.js';
 import { REQUEST_FIELDS } from './nodes/request-fields.js';
 import { ATTEMPT_EXTRAS, saveProblem } from './reports/attempt-extras.js';
 import { readResultFile } from './reports/result-file.js';
@@ -77,6 +78,10 @@ const CONTAINER = {
   image: (field) => field.text(IMAGE, 'an image such as repo/name:tag'),
   args: (field) => field.list(0, BOUNDS.arguments).map(argument),
   gpus: (field) => field.integer(0, BOUNDS.gpus, 0),
+  /** The folder in which it starts, inside the working folder. This and the next field require `containerStart`. */
+  directory: optional(innerPath),
+  /** If true, its arguments get the values of the sweep: see arrays/placeholders.ts. */
+  hasPlaceholders: optional((field) => field.boolean(false)),
 } satisfies Readers;
 
 /** What a task runs. */
@@ -96,10 +101,12 @@ const WORKDIR = {
    * no entry in `requires`: an older node runs the setup in the whole folder, which only takes longer.
    */
   setupFiles: optional((field) => field.list(0, BOUNDS.setupFiles).map(innerPath)),
-  /** Local data that lies in the user's folder. At `path`, an execution gets links to the files of `target` in its data folder. */
+  /** Local data that lies in the user's folder. At `path`, an execution gets the files of `target` in its data folder. */
   dataLinks: optional((field) =>
     field.list(1, BOUNDS.data).map((link) => link.kept({ path: innerPath, target: innerPath })),
   ),
+  /** Later layers win. This requires the feature `resultsFrom`. */
+  results: optional((field) => field.list(1, BOUNDS.data).map((layer) => layer.kept(RESULT_LAYER))),
 } satisfies Readers;
 
 export interface Workdir extends ReadBy<typeof WORKDIR> {}
@@ -249,6 +256,12 @@ export function taskSpec(field: Field): TaskSpec {
   rejectUnknownFeatures(field.name, spec.requires);
   return spec;
 }
+
+/** Adds features to those that a node must know. */
+export const requiring = (task: TaskSpec, ...features: readonly Feature[]): TaskSpec =>
+  features.length === 0
+    ? task
+    : { ...task, format: FORMAT.taskWithFeatures, requires: [...(task.requires ?? []), ...features] };
 
 /** Builds a spec with the nodes' own readers, so that nothing is submitted that they would reject. */
 export const newTaskSpec = (field: Field): TaskSpec => ({

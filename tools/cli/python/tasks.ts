@@ -20,6 +20,7 @@ import { type InspectedQueue, openInspection } from '../../client/tasks/inspecti
 import { localDataNotes } from '../../client/tasks/local-data.js';
 import { readLog } from '../../client/tasks/logs.js';
 import { cancelNamed } from '../../client/tasks/named-tasks.js';
+import { readOnlyNotes } from '../../client/tasks/read-only-data.js';
 import { readResultText } from '../../client/tasks/results.js';
 import type { Submission } from '../../client/tasks/submission.js';
 import { type Accepted, checkAndSubmit, checkTasks, submitTasks } from '../../client/tasks/submit.js';
@@ -171,15 +172,16 @@ export function stateOf({ suggest }: Context, task: TaskView): TaskState {
 }
 
 /** Plans a task as `synkti run` does, and passes on its notes. @throws UserError */
-export async function plan({ session, cluster, note, target }: Context, request: RunRequest): Promise<RunPlan> {
+export async function plan({ session, cluster, note, target, queue }: Context, request: RunRequest): Promise<RunPlan> {
   const gpus = request.fields?.gpus;
   const fields = { ...request.fields, ...(typeof gpus === 'string' && { gpus: lineOfFlags({ gpus }).gpus }) };
   const planned = await planRun(
-    { ...request, fields, interpreter: target.python },
+    { ...request, fields, interpreter: target.python, queue },
     await roomOf(session, cluster.spec),
   );
   const { notes, localData, folders } = planned.submission;
-  for (const text of [...notes, ...localData.flatMap(localDataNotes)]) note(text);
+  const readOnly = await readOnlyNotes(session, cluster.name, planned.submission);
+  for (const text of [...notes, ...localData.flatMap(localDataNotes), ...readOnly]) note(text);
   for (const text of otherPythonNotes(cluster, planned.expectedPython)) note(text);
   // The first line only counts the files.
   for (const folder of folders) note(uploadedText(folder, true).replace(/.*\n/, ''));

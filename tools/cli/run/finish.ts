@@ -25,8 +25,14 @@ import { reportWaits } from '../tasks/wait-reasons.js';
 import { writeError } from '../terminal.js';
 import { withLaunches } from './launches.js';
 
-/** @returns the exit code */
-export async function finish(session: CommandSession, accepted: Accepted, spec: Spec): Promise<number> {
+interface Finished {
+  readonly code: number;
+  readonly tasks: readonly TaskView[];
+}
+
+const STOPPED: Finished = { code: 130, tasks: [] };
+
+export async function finish(session: CommandSession, accepted: Accepted, spec: Spec): Promise<Finished> {
   const { cluster, store } = accepted;
   const task = accepted.tasks[0] as TaskSpec;
   const { id } = task;
@@ -45,7 +51,7 @@ export async function finish(session: CommandSession, accepted: Accepted, spec: 
   );
   if (end === null) {
     writeError(`synkti: Stopped waiting. ${goesOn}`);
-    return 130;
+    return STOPPED;
   }
   const { tasks, deleted } = end;
   writeError(session.suggest(await endNotes(session, accepted, end)));
@@ -60,7 +66,7 @@ export async function finish(session: CommandSession, accepted: Accepted, spec: 
         throw error;
       }),
   );
-  if (results === null) return 130;
+  if (results === null) return STOPPED;
   writeError(carriedLines(tasks) + resumedNote(task, tasks));
   for (const one of results) writeError(resultsText(session, one, accepted));
   if (results.length === 0 && tasks.some(({ state }) => state === 'done'))
@@ -84,7 +90,7 @@ export async function finish(session: CommandSession, accepted: Accepted, spec: 
   }
   // A shell reports a signal in this way.
   const signal: number | undefined = constants.signals[failureCause(tasks[0]?.lease ?? null) as NodeJS.Signals];
-  return signal === undefined ? exitCodeOf(tasks) || Math.min(1, deleted.length) : 128 + signal;
+  return { code: signal === undefined ? exitCodeOf(tasks) || Math.min(1, deleted.length) : 128 + signal, tasks };
 }
 
 function resultsText(session: CommandSession, results: Results, { store, tasks, arrays }: Accepted): string {

@@ -2,24 +2,23 @@
 import type { Command } from 'commander';
 import { roomOf } from '../../../aws/tasks/room.js';
 import { wrap } from '../../../core/text/format.js';
-import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type Cluster, openCluster } from '../../client/cluster/open.js';
-import { withNpx } from '../../client/cluster/suggestions.js';
+import { Correctable } from '../../client/run/correction.js';
 import { planRun, type RunPlan } from '../../client/run/plan.js';
 import { projectRoot } from '../../client/run/project.js';
 import { otherPythonNotes, refuseExcludedPython } from '../../client/run/python-version.js';
 import { prepareResults } from '../../client/run/results.js';
 import { type Inherited, readInherited, type Settings, withSettings } from '../../client/run/settings.js';
-import { adviceAfterFailure } from '../../client/tasks/continue/advice.js';
-import { changesText, type Submission } from '../../client/tasks/submission.js';
+import type { Submission } from '../../client/tasks/submission.js';
 import { checkTasks } from '../../client/tasks/submit.js';
-import { ALL_OPTIONS, flagWords, lineOfFlags, type TaskFlags } from '../../client/tasks/task-flags.js';
+import { ALL_OPTIONS, lineOfFlags, type TaskFlags } from '../../client/tasks/task-flags.js';
 import { addClusterOptions, type ClusterFlags } from '../flags.js';
 import { type CommandSession, withSession } from '../session.js';
 import { addTaskOptions, startWithExamples } from '../tasks/options.js';
 import { send, writeNotes } from '../tasks/submit.js';
 import { writeError, writeOut } from '../terminal.js';
+import { commandWith, failureText, refusalText } from './advice.js';
 import { finish } from './finish.js';
 import { hasInput } from './input.js';
 
@@ -27,8 +26,10 @@ const EXAMPLES = `  # On this machine, without an AWS account.
   synkti run --local train.py --lr 0.1
   # In AWS, with a GPU, a folder of data, and a token.
   synkti run --gpus L4:1 --data ./data --secret API_TOKEN train.py
-  # One task for each value of the variable LR.
-  synkti run --each LR=0.1,0.01 train.py
+  # One task for each value of LR.
+  synkti run --each LR=0.1,0.01 train.py --lr '{LR}'
+  # From a subfolder, with the packages of your active environment.
+  synkti run --project .. --active fit.ipynb
   # The task fit has failed. Run your fix from its last checkpoint.
   synkti run --continue fit`;
 
@@ -60,7 +61,7 @@ export function register(program: Command): void {
       'Sends the current folder, installs its packages, runs a program, and downloads the files that it wrote into synkti-results/.',
     )
     .usage('[options] <program> [its arguments...]')
-    .argument('[program...]', "A .py file, or any command. All later words are the program's.")
+    .argument('[program...]', "A .py, .ipynb, or .R file, or any command. All later words are the program's.")
     .passThroughOptions()
     .option('--dry-run', 'Show the choices, and submit nothing.');
   // `run` always waits, but it takes each flag of `submit`.
@@ -80,10 +81,9 @@ export function register(program: Command): void {
 /** @returns the exit code. @throws UserError, AwsFailure */
 async function run(session: CommandSession, named: Settings, flags: RunFlags): Promise<number> {
   const cluster = await openCluster(flags, session, { needsSize: false });
+  const queue = async () => ({ cluster: cluster.name, ...(await cluster.tasks()) });
   const settings: Inherited =
-    flags.continue === undefined
-      ? { ...named, kept: [] }
-      : await readInherited({ cluster: cluster.name, ...(await cluster.tasks()) }, flags.continue, named);
+    flags.continue === undefined ? { ...named, kept: [] } : await readInherited(await queue(), flags.continue, named);
   const folder = String(settings.fields.workdir ?? '.');
   const root = projectRoot(folder);
   const note = (text: string): void => writeError(`${wrap(`Note: ${text}`, 80).join('\n')}\n`);
@@ -91,13 +91,17 @@ async function run(session: CommandSession, named: Settings, flags: RunFlags): P
   if ((settings.oldRoot ?? root) !== root) {
     note(`the folder has changed. ${flags.continue} came from ${settings.oldRoot}, but this command sends ${root}.`);
   }
-  const request = { ...settings, folder, isFlags: true, reportsLostFiles: true };
-  const plan = await planRun(request, await roomOf(session, cluster.spec));
+  const request = { ...settings, folder, queue, isFlags: true, reportsLostFiles: true };
+  const typed = { ...settings, flags };
+  const plan = await planRun(request, await roomOf(session, cluster.spec)).catch((error) => {
+    if (!(error instanceof Correctable)) throw error;
+    throw new UserError(refusalText(typed, error.correction.cause, error.correction.changes));
+  });
   if (plan.requiredPython !== undefined) await refuseExcludedPython(cluster, plan.requiredPython);
   const submission: Submission = {
     ...plan.submission,
-    tasks: [withSettings(plan.task, settings.fields, root)],
-    commandWith: (changes) => commandWith(flags, settings, changes),
+    tasks: [withSettings(plan.task, settings.fields, root, plan.project.directory)],
+    commandWith: (changes) => commandWith(typed, changes),
   };
   writeError(choicesText(cluster, plan, settings.kept));
   writeNotes(submission, process.argv.slice(0, process.argv.length - named.command.length));
@@ -115,22 +119,17 @@ async function run(session: CommandSession, named: Settings, flags: RunFlags): P
   prepareResults();
   const accepted = await send(session, submission, access, false);
   if (accepted === null) return 130;
-  const code = await finish(session, accepted, cluster.spec);
-  if (code === 0 || code === 130 || session.json) return code;
-  // The next command takes the program and all other flags from this task.
-  const { cluster: name, profile, region, endpoint, local } = flags;
-  const selection = { cluster: name, profile, region, endpoint, local };
-  const short = (changes: TaskFlags): string => commandWith(selection, { command: [], kept: [] }, changes);
-  writeError(
-    withNpx(await adviceAfterFailure(accepted, accepted.tasks, { ...submission, commandWith: short }).catch(() => '')),
-  );
+  const { code, tasks } = await finish(session, accepted, cluster.spec);
+  if (code !== 0 && code !== 130)
+    writeError(await failureText(session, typed, { plan, accepted, tasks }).catch(() => ''));
   return code;
 }
 
-function choicesText({ name, session }: Cluster, { choices }: RunPlan, kept: readonly string[]): string {
+function choicesText({ name, session }: Cluster, { choices, project }: RunPlan, kept: readonly string[]): string {
   const place = session.endpoint === null ? `in AWS, ${session.region}` : `at ${session.endpoint}`;
   const rows = {
     Program: choices.program,
+    ...(project.directory !== '.' && { Project: `${project.root}, in its folder ${project.directory}` }),
     'Runs on': session.local ? 'this machine' : `cluster ${name} ${place}`,
     Packages: choices.packages,
     Resources: choices.resources,
@@ -140,14 +139,4 @@ function choicesText({ name, session }: Cluster, { choices }: RunPlan, kept: rea
   return `${Object.entries(rows)
     .flatMap(([label, text]) => wrap(text, 80, label.padEnd(14)))
     .join('\n')}\n`;
-}
-
-function commandWith(flags: TaskFlags, { command, kept }: Omit<Inherited, 'fields'>, changes: TaskFlags): string {
-  const changed = { ...flags, ...changes };
-  if (changed.continue === undefined && kept.length > 0) {
-    return `${changesText(flags, changes)}, and name the settings under "As before"`;
-  }
-  // A value of --env can be a secret, which must not reach a build log.
-  if ([flags.env ?? []].flat().some((variable) => String(variable).includes('='))) return changesText(flags, changes);
-  return ['synkti', 'run', ...flagWords(changed), ...command].map(shellWord).join(' ');
 }

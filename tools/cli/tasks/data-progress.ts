@@ -44,6 +44,6 @@ function placeText({ provisionalUrl, isFile, name }: HashedData, { tasks }: Subm
   const link = task.workdir?.dataLinks?.find((one) => one.target === target);
   const who = tasks.length === 1 ? 'The task' : `The task ${task.id}`;
   return [
-    `${who} finds it, read-only, at ${link === undefined ? '' : `./${link.path} and at `}$SYNKTI_DATA_DIR/${target}`,
+    `${who} finds it${link === undefined ? ', read-only,' : ` at ./${link.path}, and a read-only copy`} at $SYNKTI_DATA_DIR/${target}`,
   ];
 }

@@ -125,9 +125,9 @@ async function followExecutions(
 }
 
 /** Returns a function that prints each note once. An execution can end between two calls, so it reads that one again. */
-function followNotes({ session, store, say, terminal }: FollowLogOptions, isLineOpen: () => boolean) {
+function followNotes({ session, store, say, terminal, isRun }: FollowLogOptions, isLineOpen: () => boolean) {
   const said = new Set<string>();
-  let fromToken: number | undefined;
+  let fromToken = isRun === true ? 0 : undefined;
   return async (task: TaskView): Promise<void> => {
     const tokens = (task.lease?.attempts ?? []).map(({ fencingToken }) => fencingToken);
     for (const token of tokens.filter((one) => one >= (fromToken ?? tokens.at(-1) ?? 0))) {

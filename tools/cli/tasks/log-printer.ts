@@ -24,6 +24,8 @@ export interface PrinterOptions {
   readonly write: (text: string) => Promise<void>;
   /** Prints messages to the user, separate from the log. */
   readonly say: (text: string) => void;
+  /** Shows a line until the next output. With it, the whole output of a setup is printed only after a failure. */
+  readonly showStatus?: (line: string) => void;
 }
 
 /** Number of characters that identify the end of the printed output in the complete log. */
@@ -34,6 +36,8 @@ const TRUNCATED = /^\(truncated\)\n/;
 const EMPTY_OUTPUT = /^The output folder is empty.*\n/m;
 /** A node adds such a line while the program runs, for example about a missed checkpoint. */
 const NODE_LINE = /^synkti: .*\n/gm;
+/** These lines of a setup matter even if it succeeds. */
+const SETUP_NOTE = /^Note: .*/gm;
 /** A node uploads a log only after it has recorded the end of the execution. These are the pauses between the looks. */
 const UPLOAD_WAITS_MS = [100, 200, 400, 800, 1_500, 3_000, 6_000];
 
@@ -79,7 +83,7 @@ export class LogPrinter {
   }
 
   async pollSetup(): Promise<void> {
-    const { isRun, say, session } = this.#options;
+    const { isRun, say, session, showStatus } = this.#options;
     const { id } = this.#task;
     const copy = this.#mayRunSetup ? await this.#readChanged(setupLogKey(this.#task, this.fencingToken)) : null;
     if (copy === null) return;
@@ -90,7 +94,18 @@ export class LogPrinter {
     if (this.#setupPlace === null) say(`${id} runs its setup\n`);
     const { bytes, hasGap } = bytesAfter(copy, this.#setupPlace ?? START);
     this.#setupPlace = copy;
+    if (showStatus !== undefined) return this.#summarizeSetup(readableChunks()(bytes.toString()), showStatus);
     say(`${hasGap ? 'Some output of the setup is left out here.\n' : ''}${readableChunks()(bytes.toString())}`);
+  }
+
+  #summarizeSetup(text: string, showStatus: (line: string) => void): void {
+    for (const line of text.match(SETUP_NOTE) ?? []) this.#options.say(`${line}\n`);
+    showStatus(
+      text
+        .trimEnd()
+        .split(/[\r\n]/)
+        .at(-1) ?? '',
+    );
   }
 
   /** Prints new output from the copy that the node keeps in the bucket. */
@@ -161,7 +176,8 @@ export class LogPrinter {
     const { ofNode, isOfSetup } = splitNodeLines(tail);
     const own = log.endsWith(ofNode) ? log.slice(0, log.length - ofNode.length) : log;
     if (!isOfSetup) await this.#printRest(own);
-    say(`${isOfSetup && this.#setupPlace === null ? own : ''}${ofNode.replace(EMPTY_OUTPUT, '')}`);
+    const isSetupShown = this.#setupPlace !== null && this.#options.showStatus === undefined;
+    say(`${isOfSetup && !isSetupShown ? own : ''}${ofNode.replace(EMPTY_OUTPUT, '')}`);
   }
 
   /** Returns true if the bucket has the whole log. */

@@ -17,6 +17,7 @@ import { uninstalledNotes } from '../../client/tasks/missing-module.js';
 import { crlfNote } from '../../client/tasks/odd-files.js';
 import { dataNotes, predecessorNotes } from '../../client/tasks/outdated.js';
 import type { PutEnd } from '../../client/tasks/put.js';
+import { readOnlyNotes } from '../../client/tasks/read-only-data.js';
 import { commandOf } from '../../client/tasks/run-layout.js';
 import { readSubmission, type Submission } from '../../client/tasks/submission.js';
 import { type Accepted, checkAndSubmit, checkTasks, submitTasks } from '../../client/tasks/submit.js';
@@ -171,6 +172,8 @@ export async function send(
     writeError(
       `${countText(existing, 'task')} of the array already existed, and ${existing === 1 ? 'is' : 'are'} not submitted again.\n`,
     );
+  for (const note of await readOnlyNotes(session, name, submission))
+    writeError(`${wrap(`Note: ${note}`, 80).join('\n')}\n`);
   for (const note of accepted.continued ?? []) writeError(`${wrap(note, 80).join('\n')}\n`);
   const { comparisons = [] } = accepted;
   writeError(differencesText(comparisons) + session.suggest(outdatedText(comparisons)));

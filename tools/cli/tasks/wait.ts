@@ -17,7 +17,7 @@ import type { Accepted } from '../../client/tasks/submit.js';
 import type { ClusterFlags } from '../flags.js';
 import type { CommandSession } from '../session.js';
 import { stoppable } from '../signals.js';
-import { writeError, writeOut, writeUntilClosed, writeWhole } from '../terminal.js';
+import { withStatusLine, writeError, writeOut, writeUntilClosed, writeWhole } from '../terminal.js';
 import { continuedJson } from './continued.js';
 import { endText, type Followed, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
@@ -45,6 +45,10 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
   const { tasks, deleted } = end;
   if (session.json) await writeTasksJson(store, { cluster, tasks, deleted, ...continuedJson(accepted.comparisons) });
   suggest(await endNotes(session, accepted, end));
+  const failed = tasks.find(({ state }) => state === 'failed');
+  const spec = accepted.tasks.find(({ id }) => id === (failed?.array ?? failed?.id)) ?? null;
+  const advice = failed === undefined ? [] : missingModuleAdvice(failed, spec).flatMap((text) => wrap(text, 80));
+  for (const line of advice) writeError(`${line}\n`);
   const folders = new Map(specs.map(({ id, output }) => [id, output]));
   const lost = tasks.filter(({ id, array, lease }) => isOutputLost(folders.get(array ?? id), lease));
   if (lost.length > 0) {
@@ -65,7 +69,7 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
   return exitCodeOf(tasks) || (deleted.length + lost.length > 0 ? 1 : 0);
 }
 
-/** Says which tasks are not done, and what is known about the cause. */
+/** Says which tasks are not done, and what their nodes have noted. */
 export async function endNotes(
   session: CommandSession,
   accepted: Accepted,
@@ -75,10 +79,7 @@ export async function endNotes(
   const notDone = isMany ? notDoneText({ deleted, tasks: await withContinuedObstacles(accepted, tasks) }) : '';
   // The notes of a single task have come with its log. A failed read of them must not change the exit code.
   const notes = showsLog(session, accepted) ? '' : await firstNotes(accepted.store, tasks).catch(() => '');
-  const failed = tasks.find(({ state }) => state === 'failed');
-  const spec = accepted.tasks.find(({ id }) => id === (failed?.array ?? failed?.id)) ?? null;
-  const advice = failed === undefined ? [] : missingModuleAdvice(failed, spec).flatMap((text) => wrap(text, 80));
-  return notDone + notes + advice.map((line) => `${line}\n`).join('');
+  return notDone + notes;
 }
 
 const showsLog = ({ json }: CommandSession, { tasks, arrays }: Accepted): boolean =>
@@ -127,9 +128,10 @@ export async function followAll(
   const onClose = (): void =>
     writeError('The rest of the log is left out: stdout is closed. Waiting for the results.\n');
   const write = isRun ? writeUntilClosed(onClose) : writeWhole;
-  const output = { terminal: process.stdout.isTTY === true, write, say: writeError };
+  const plain = { terminal: process.stdout.isTTY === true, write, say: writeError };
+  const output = isRun && process.stderr.isTTY ? { ...plain, ...withStatusLine(write) } : plain;
   const options = { ...output, ...following, session, store, reader, fromStart: true };
-  const last = first === undefined ? null : await followLog(first, options);
+  const last = first === undefined ? null : await followLog(first, options).finally(() => output.say(''));
   if (last === null) return signal.aborted ? null : { tasks: [], deleted: ids };
   writeError(session.suggest(endText(last)));
   return { tasks: [last], deleted: [] };

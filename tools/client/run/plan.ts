@@ -2,35 +2,40 @@
  * Turns a folder and a command into an ordinary task, for `synkti run` and for the Python API. It prints nothing and
  * changes nothing.
  */
-import { existsSync, realpathSync } from 'node:fs';
-import { basename, dirname, isAbsolute, join, posix, relative, resolve, sep } from 'node:path';
+import { posix } from 'node:path';
 import type { Room } from '../../../aws/tasks/room.js';
-import { VARIABLE } from '../../../core/spec/secrets.js';
-import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
+import { placeholderIn } from '../../../core/tasks/queue/arrays/placeholders.js';
+import { isLocalPath } from '../../../core/tasks/queue/data/data-urls.js';
 import { checkpointPathOf } from '../../../core/tasks/queue/files/task-folders.js';
-import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import { countText, several } from '../../../core/text/format.js';
+import { requiring, type TaskSpec } from '../../../core/tasks/queue/task.js';
+import { countText } from '../../../core/text/format.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { embeddedFile } from '../../embedded/files.js';
-import { OWN_FOLDER, PRIVATE_CHECKPOINT, START } from '../tasks/run-layout.js';
-import { readRunOptions } from '../tasks/run-options.js';
+import { digestOf, pathIn } from '../tasks/local-data.js';
+import type { TaskQueue } from '../tasks/named-tasks.js';
+import { CHOICES, OWN_FOLDER, PRIVATE_CHECKPOINT, START } from '../tasks/run-layout.js';
+import { type RunOptions, readRunOptions } from '../tasks/run-options.js';
 import { projectSubmission, type Submission, type Submitter } from '../tasks/submission.js';
-import { ALL_FLAGS } from '../tasks/task-flags.js';
-import { emptyFolders } from '../tasks/workdir.js';
+import { commandNotes, usesCheckpoints } from './notes.js';
 import { type Table, tableAt, textsAt } from './own-package.js';
-import { type Packages, planPackages } from './packages.js';
-import { Project } from './project.js';
+import { type Packages, planPackages, type Wanted } from './packages.js';
+import { asWritten, readProgram } from './program.js';
+import { directoryIn, Project } from './project.js';
+import { projectScript } from './project-script.js';
+import { buildRepository } from './repository.js';
 import { DEFAULT_RESOURCES, fitted, resourcesText } from './resources.js';
+import { type Layers, planLayers } from './results-from.js';
 
 type Files = Readonly<Record<string, string | Buffer>>;
 
 export interface RunRequest extends Submitter {
+  /** The program runs in this folder. It is also the one that is sent, unless the fields have a `project`. */
   readonly folder: string;
-  /** If the first word ends in `.py`, Python runs it. */
+  /** program.ts decides how the first word starts. */
   readonly command: readonly string[];
   /**
-   * The other keys of a line in a task file. Null turns a default of `run` off, as in `output: null`. A `checkpoint`
+   * The other keys of a task, and `RunOptions`. Null turns a default of `run` off, as in `output: null`. A `checkpoint`
    * without a folder, such as `{}`, gets the private one.
    */
   readonly fields?: Table;
@@ -40,12 +45,20 @@ export interface RunRequest extends Submitter {
   readonly interpreter?: string | undefined;
   /** More files for PYTHONPATH, by their relative paths. The setup does not depend on them. */
   readonly files?: Files;
+  /** Entries that end the task's `data`, after those of `resultsFrom`. */
+  readonly lastData?: readonly string[];
+  /** It is called only for `resultsFrom`. */
+  readonly queue?: () => Promise<TaskQueue>;
 }
 
 export interface RunPlan {
   /** It has one task or array, and the notes for the user. */
   readonly submission: Submission;
   readonly task: TaskSpec;
+  readonly project: Project;
+  readonly wanted: Wanted & RunOptions;
+  /** The entries of `data` as the user wrote them. */
+  readonly data: readonly string[];
   readonly requiredPython: string | undefined;
   readonly expectedPython: Packages['expectedPython'];
   /** What was chosen, in a few words each. */
@@ -61,63 +74,66 @@ const libraryFiles = (): Files =>
     ]),
   );
 
-const CHECKPOINT_MODULE =
-  /\bsynkti\.checkpoint\b|\bfrom\s+synkti\s+import\s+(\([^)]{0,500}|.{0,200})\bcheckpoint\b|\bimport\s+synkti\s+as\s+(\w+)\b[\s\S]*\b\2\.checkpoint\b/;
 const FROM_IMAGE: Packages = { text: 'those of the image', fields: {}, files: {}, roots: [], notes: [] };
 
 /** @param room the result of `roomOf`. Without it, the default resources are not lowered. @throws UserError */
 export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan> {
-  const { options, given } = readRunOptions(request.fields);
-  if (given.setupFiles != null && given.setup == null) throw new UserError('--setup-file requires --setup.');
+  const { options, given: written } = readRunOptions(request.fields);
+  refuseUnusable(options, written);
+  const { requirements, interpreter, isFlags = false, lastData = [] } = request;
+  const workdir = options.project ?? request.folder;
+  const given = withFoldersFromRoot(written, directoryIn(workdir, request.folder));
   const [named] = [...textsAt(given, 'checkpoint'), ...textsAt(given, 'checkpoint.folder')];
-  const project = new Project(
-    options.project ?? request.folder,
-    named && posix.normalize(named).replace(/\/$/, ''),
-    request.folder,
-  );
+  const project = new Project(workdir, named && posix.normalize(named).replace(/\/$/, ''), request.folder);
   const isImage = given.image != null;
-  const { command, script } = readCommand(project, request.command, isImage);
-  const { requirements, interpreter, isFlags = false } = request;
-  const wanted = { ...options, script, requirements, interpreter, isFlags, tools: [], hasSetup: given.setup != null };
+  const { command, script, tools = [], files: ofProgram } = readProgram(project, request.command, isImage);
+  const wanted = { ...options, script, requirements, interpreter, isFlags, tools, hasSetup: given.setup != null };
   const packages = isImage ? FROM_IMAGE : await planPackages(project, wanted, given);
+  const data = textsAt(given, 'data');
+  const places = data.filter(isLocalPath).flatMap((path) => pathIn(workdir, path) ?? []);
+  const repository = options.git ? buildRepository(project, places) : undefined;
+  const results = await findLayers(request, options, project, command);
+  const moreData = [...results.layers.map(({ id }) => `task:${id}`).filter((url) => !data.includes(url)), ...lastData];
   // The variable would replace that of the image, so only code that needs it gets it.
-  const hasPath = isImage && (request.files ?? project.findInCode(/\b(import|from) synkti\b/)) !== undefined;
+  const hasPath =
+    isImage && (request.files ?? ofProgram ?? project.findInCode(/\b(import|from) synkti\b/)) !== undefined;
   const line = {
     ...DEFAULT_RESOURCES,
     retries: 0,
     output: '.',
     ...given,
     ...packages.fields,
+    ...(moreData.length > 0 && { data: [given.data ?? [], moreData].flat() }),
     ...(hasPath && { env: { PYTHONPATH: `/synkti/work/${OWN_FOLDER}/lib`, ...tableAt(given, 'env') } }),
     // The activation scripts of conda's packages are written for bash.
     ...(isImage ? { args: command } : { command: [packages.isConda ? 'bash' : 'sh', START, ...command] }),
     checkpoint: named === undefined ? privateCheckpoint(project, command, given) : given.checkpoint,
-    workdir: options.project ?? request.folder,
+    workdir,
   };
-  const library = Object.entries({ ...libraryFiles(), ...request.files }).map(([path, body]) => [`lib/${path}`, body]);
+  const start = { command, data: places, swept: Object.keys(tableAt(given, 'each')), git: options.git };
   const files: Files = {
-    ...packages.files,
-    ...Object.fromEntries(library),
-    'start.sh': embeddedFile('run-start.sh'),
-    'project.sh': projectScript(project, packages, textsAt(given, 'data')),
+    ...below(OWN_FOLDER, {
+      ...packages.files,
+      ...below('lib', { ...libraryFiles(), ...ofProgram, ...request.files }),
+      'start.sh': embeddedFile('run-start.sh'),
+      'project.sh': projectScript(project, packages, start),
+    }),
+    ...choicesFile(project, options, packages, repository?.commit),
+    ...below('.git', repository?.files ?? {}),
   };
-  const added = Object.entries(files).map(([path, body]) => ({
-    path: `${OWN_FOLDER}/${path}`,
-    bytes: Buffer.from(body),
-  }));
+  const added = Object.entries(files).map(([path, body]) => ({ path, bytes: Buffer.from(body) }));
   const word = script ?? command[0] ?? String(given.image);
   const parsed = projectSubmission(line, word, { select: project.select, added }, request);
-  const wished = parsed.tasks[0] as TaskSpec;
+  const wished = withNodeOptions(parsed.tasks[0] as TaskSpec, project, options, results);
   const task = room === undefined ? wished : fitted(wished, given, room);
   const isLowered = task.cpus !== wished.cpus || task.memoryMiB !== wished.memoryMiB;
   const retries = task.retries === 0 ? 'no retry' : countText(task.retries, 'retry', 'retries');
   const notes = new Set([
     ...project.notes,
     ...packages.notes,
-    ...(request.isFlags ? lateFlagNotes(project, command, script) : []),
-    ...outsideNotes(project, command),
-    ...(script === undefined ? [] : unreadVariableNotes(project, command, task)),
-    ...markerNotes(project, command, task, request.files),
+    ...(repository?.notes ?? []),
+    ...results.notes,
+    ...commandNotes({ project, options, packages, command, script, task, isFlags, added: request.files }),
     ...parsed.notes,
   ]);
   // The note on a virtual environment advises a setup, which is of use only to a task without one.
@@ -126,10 +142,13 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
   return {
     submission: { ...parsed, tasks: [task], notes, folders },
     task,
+    project,
+    wanted,
+    data,
     requiredPython: packages.python,
     expectedPython: packages.expectedPython,
     choices: {
-      program: [...textsAt(given, 'image'), ...command].map(shellWord).join(' '),
+      program: [...textsAt(given, 'image'), ...asWritten(command)].map(shellWord).join(' '),
       packages: packages.text,
       resources: `${resourcesText(task)}${isLowered ? ' (no node holds more)' : ''}; ${retries} after a failure`,
       interruption: interruptionText(task),
@@ -137,110 +156,84 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
   };
 }
 
-interface Program {
-  readonly command: readonly string[];
-  /** The project's Python file that the command runs. */
-  readonly script?: string | undefined;
+const below = (folder: string, files: Files): Files =>
+  Object.fromEntries(Object.entries(files).map(([path, body]) => [`${folder}/${path}`, body]));
+
+/** @throws UserError */
+function refuseUnusable(options: RunOptions, { setup, setupFiles, image }: Table): void {
+  if (setupFiles != null && setup == null) throw new UserError('--setup-file requires --setup.');
+  const name = options.active ? 'active' : (['extra', 'group', 'with'] as const).find((one) => options[one].length > 0);
+  if (image == null || name === undefined) return;
+  throw new UserError(
+    `--${name} does not apply to an image, in which nothing is installed. Add the packages to the image.`,
+  );
 }
 
-function readCommand(project: Project, words: readonly string[], isImage: boolean): Program {
-  const [first = '', ...rest] = words;
-  if (first === '' && !isImage) throw new UserError('Name a program, for example: synkti run train.py');
-  if (!first.endsWith('.py')) {
-    const operand = /^python[\d.]*$/.test(first) ? rest.find((word) => !/^-[^cm]/.test(word)) : undefined;
-    // A shell would look for the name only on PATH.
-    const command = !isImage && /^[^/]+\.sh$/.test(first) && project.has(first) ? [`./${first}`, ...rest] : words;
-    return { command, script: operand?.endsWith('.py') && project.has(operand) ? operand : undefined };
-  }
-  const source = resolve(project.root, first);
-  if (!existsSync(source)) throw new UserError(`${first} does not exist in ${project.root}.`);
-  const script = relative(project.root, join(realpathSync(dirname(source)), basename(source))).replaceAll(sep, '/');
-  if (project.has(script)) return { command: ['python', script.replace(/^-/, './-'), ...rest], script };
-  throw new UserError(
-    script.startsWith('../') || project.selection.skipped.includes(script)
-      ? `${first} lies outside ${project.root}, and only that folder is sent.\nRun it from the folder of its project.`
-      : `${first} is ignored, so it would not be sent.\nAdd the line !/${script.replace(/\/.*/, '/')} to .synktiignore.`,
+/** Users name a folder from where they are, as their program does. `.` stays the whole project. */
+function withFoldersFromRoot(fields: Table, directory: string): Table {
+  if (directory === '.') return fields;
+  const fromRoot = (value: unknown): unknown => {
+    if (typeof value === 'object' && value !== null && 'folder' in value)
+      return { ...value, folder: fromRoot(value.folder) };
+    return typeof value !== 'string' || /^(\/|\.?\/?$)/.test(value) ? value : posix.join(directory, value);
+  };
+  return Object.fromEntries(
+    Object.entries(fields).map(([key, value]) => [
+      key,
+      key === 'output' || key === 'checkpoint' ? fromRoot(value) : value,
+    ]),
   );
+}
+
+async function findLayers(
+  { queue }: RunRequest,
+  { resultsFrom }: RunOptions,
+  project: Project,
+  command: readonly string[],
+): Promise<Layers> {
+  if (resultsFrom.length === 0) return { layers: [], notes: [] };
+  if (queue === undefined) throw new UserError('--results-from needs a cluster that has the other task.');
+  return planLayers(await queue(), resultsFrom, project, command);
+}
+
+/** A repeated submission ignores our other files, so this one has what makes it other work. */
+function choicesFile(
+  { directory }: Project,
+  options: RunOptions,
+  { files }: Packages,
+  commit: string | undefined,
+): Files {
+  const { 'install.py': _, ...lists } = files;
+  const all = {
+    directory: directory === '.' ? '' : directory,
+    commit: commit ?? '',
+    active: options.active ? digestOf(JSON.stringify(lists)) : '',
+    extra: options.extra.toSorted(),
+    group: options.group.toSorted(),
+    with: options.with.toSorted(),
+  };
+  const chosen = Object.entries(all).filter(([, value]) => value.length > 0);
+  return chosen.length === 0 ? {} : { [CHOICES]: JSON.stringify(Object.fromEntries(chosen)) };
+}
+
+/** Adds what only a node can do, with the features that make an older cluster refuse it. */
+function withNodeOptions(plain: TaskSpec, { directory }: Project, { git }: RunOptions, { layers }: Layers): TaskSpec {
+  const { work, workdir, each = {} } = plain;
+  let task = git ? requiring(plain, 'git') : plain;
+  if (layers.length > 0 && workdir !== undefined) {
+    task = requiring({ ...task, workdir: { ...workdir, results: [...layers] } }, 'resultsFrom');
+  }
+  if (work.kind === 'process') return task;
+  // An image need not have a shell for project.sh.
+  const hasPlaceholders = work.args.some((word) => placeholderIn(word, Object.keys(each)));
+  const start = { ...(directory !== '.' && { directory }), ...(hasPlaceholders && { hasPlaceholders }) };
+  return Object.keys(start).length === 0 ? task : requiring({ ...task, work: { ...work, ...start } }, 'containerStart');
 }
 
 function privateCheckpoint(project: Project, command: readonly string[], { checkpoint, suspend }: Table): unknown {
   if (typeof checkpoint === 'object') return checkpoint && { ...checkpoint, folder: PRIVATE_CHECKPOINT };
   if (checkpoint !== undefined || suspend === true) return checkpoint;
   return usesCheckpoints(project, command, 'SYNKTI_CHECKPOINT_DIR') ? PRIVATE_CHECKPOINT : undefined;
-}
-
-/** True if one of the texts or the project's code names this variable, or `synkti.checkpoint`, which reads it. */
-function usesCheckpoints(project: Project, texts: readonly string[], variable: string): boolean {
-  const use = new RegExp(`${variable}|${CHECKPOINT_MODULE.source}`);
-  return use.test(texts.join(' ')) || project.findInCode(use) !== undefined;
-}
-
-/** An archive has no empty folders, but a program that writes into one expects it. */
-function projectScript({ root, selection }: Project, { roots, variables = {} }: Packages, data: string[]): string {
-  const tops = emptyFolders(selection.folders, selection.files);
-  const isData = (path: string): boolean => data.some((one) => isAtOrBelow(path, relative(root, resolve(one))));
-  // Hidden folders are the caches of tools, which come and go, and would change the archive.
-  const empty = selection.folders.filter(
-    (path) => tops.some((top) => `${path}/`.startsWith(top)) && !isData(path) && !/(^|\/)(\.|__pycache__)/.test(path),
-  );
-  const lines = [
-    ...[...new Set(roots)].map((path) => `PYTHONPATH=$PYTHONPATH:$PWD${path === '.' ? '' : shellWord(`/${path}`)}`),
-    ...Object.entries(variables)
-      .filter(([name]) => VARIABLE.test(name))
-      .map(([name, value]) => `[ -n "\${${name}+set}" ] || export ${name}=${shellWord(String(value))}`),
-    ...(empty.length === 0 ? [] : [`mkdir -p -- ${empty.map(shellWord).join(' ')} 2>/dev/null`]),
-  ];
-  return `${lines.join('\n')}\n`;
-}
-
-/** `run train.py --local` would run in AWS. A flag that the code knows is most likely meant for it. */
-function lateFlagNotes(project: Project, command: readonly string[], script: string | undefined): string[] {
-  const ours = ['--local', '--dry-run', '--cluster', ...ALL_FLAGS.map(([usage]) => usage.split(' ')[0])];
-  const late = command
-    .map((word) => word.replace(/=.*/s, ''))
-    .filter((word) => ours.includes(word) && project.findInCode(new RegExp(`${word}\\b`)) === undefined);
-  if (script === undefined || late.length === 0) return [];
-  return [`${script} gets ${several(late)}. A flag for Synkti goes before the program.`];
-}
-
-/** A script that takes only arguments gives the same result for each value of a sweep. */
-function unreadVariableNotes(project: Project, command: readonly string[], { each = {} }: TaskSpec): string[] {
-  const unread = Object.keys(each).filter((name) => {
-    const use = new RegExp(`(\\$\\{?|env\\w*.{0,12}?\\s*["':])${name}\\b`);
-    return !use.test(command.join(' ')) && project.findInCode(use) === undefined;
-  });
-  if (unread.length === 0) return [];
-  const flags = unread.map((name) => `--${name.toLowerCase().replaceAll('_', '-')} "$${name}"`);
-  const line = shellWord([...command.map(shellWord), ...flags].join(' '));
-  return [
-    `your code does not seem to read ${several(unread)} from its environment, so all tasks may do the same. To pass arguments, use a program such as:\n  sh -c ${line}`,
-  ];
-}
-
-/** After the failure, it is too late to learn of the marker. A private folder can be marked by code that is not the project's. */
-function markerNotes(project: Project, command: readonly string[], task: TaskSpec, added: Files = {}): string[] {
-  const folder = checkpointPathOf(task);
-  if (folder === undefined || folder === PRIVATE_CHECKPOINT || task.suspend === true) return [];
-  // An Executor adds the code that marks its saves.
-  const texts = [...command, ...Object.values(added).map(String)];
-  if (usesCheckpoints(project, texts, 'SYNKTI_CHECKPOINT_MARKER')) return [];
-  return [
-    'your code does not seem to mark its saves, so --continue can lack the last ones after a failure. See docs/checkpoints.md.',
-  ];
-}
-
-/** Such a command can work with `--local`, and then fail in AWS. */
-function outsideNotes({ root }: Project, command: readonly string[]): string[] {
-  const paths = command
-    .map((word) => word.replace(/^--?[\w-]+=/, ''))
-    .filter(
-      (path) => (isAbsolute(path) || path.startsWith('../')) && !/^\/($|dev\/|proc\/|bin\/|usr\/|tmp\/?$)/.test(path),
-    )
-
-    // A file that the program is to write does not exist yet.
-    .filter((path) => path.startsWith(root + sep) || existsSync(resolve(root, path)));
-  if (paths.length === 0) return [];
-  return [`a node in AWS does not have ${several(paths)}. Use a relative path inside this folder, or --data.`];
 }
 
 function interruptionText(task: TaskSpec): string {

@@ -27,17 +27,20 @@ const CONTENTS: readonly (readonly [RegExp, RegExp])[] = [
   // A tokenizer's file maps such words to numbers, or has short tokens.
   [/(^|[/._-])tokens?\.json$/, /"((access|refresh|id|api|auth)_?token"\s*:\s*"|token"\s*:\s*"[\w.~+/=-]{16})/i],
 ];
-const MAX_KEY_BYTES = 16_384;
+export const MAX_KEY_BYTES = 16_384;
 
 export const hasPrivateName = (path: string): boolean =>
   SECRETS_FILE.test(path) || isCredentialFile(path) || PROJECT_CREDENTIALS.test(path);
+
+export const hasPrivateContent = (path: string, text: string): boolean =>
+  CONTENTS.some(([name, content]) => name.test(path) && content.test(text));
 
 /** A link is sent with the content of its target, so both names count. */
 export function holdsCredentials(root: string, { path, source, bytes }: Found): boolean {
   const names = [path, relative(root, realpathSync.native(source)).replaceAll(sep, '/')];
   if (names.some(hasPrivateName)) return true;
   const text = bytes <= MAX_KEY_BYTES ? readFileSync(source, 'latin1') : '';
-  return CONTENTS.some(([name, content]) => names.some((one) => name.test(one)) && content.test(text));
+  return names.some((name) => hasPrivateContent(name, text));
 }
 
 /** Git also reads the user's global rules and `.git/info/exclude`. The path of a folder ends with a slash. */

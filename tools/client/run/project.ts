@@ -15,14 +15,18 @@ import { hasPrivateName, holdsCredentials, listIgnoredByGit } from './private-fi
 /** Documents can name a function without calling it. */
 const DOCUMENT = /\.(md|rst|txt|html|log)$/i;
 
+const home = (): string => (existsSync(homedir()) ? realpathSync(homedir()) : homedir());
+
+export const containsHome = (folder: string): boolean =>
+  folder === sep || join(home(), sep).startsWith(join(folder, sep));
+
 /** Returns the folder's path without links. @throws UserError unless it can be a project */
 export function projectRoot(folder: string): string {
   if (!existsSync(folder) || !statSync(folder).isDirectory()) throw new UserError(`${folder} is not a folder.`);
   const root = realpathSync(folder);
-  const home = existsSync(homedir()) ? realpathSync(homedir()) : homedir();
-  if (!join(home, sep).startsWith(join(root, sep))) return root;
+  if (!containsHome(root)) return root;
   throw new UserError(
-    `${root} ${root === home ? 'is' : 'contains'} your home folder, and all of it would be sent.\nMove your program into a folder of its own, and run it there.`,
+    `${root} ${root === home() ? 'is' : 'contains'} your home folder, and all of it would be sent.\nMove your program into a folder of its own, and run it there.`,
   );
 }
 
@@ -93,11 +97,33 @@ export class Project {
     return text.value.replaceAll('\r\n', '\n');
   }
 
+  /** Turns a path as the program writes it into one that starts at the root. */
+  fromRoot(path: string): string {
+    return posix.join(this.directory, path);
+  }
+
+  fromDirectory(path: string): string {
+    return posix.relative(`/${this.directory}`, `/${path}`) || '.';
+  }
+
+  /** Yields the files that can be code, with one character for each byte. */
+  *code(skipped = DOCUMENT): Generator<{ readonly path: string; readonly text: string }> {
+    for (const { path, source, bytes } of this.selection.files) {
+      // The images in its outputs make a notebook large.
+      if ((bytes <= MIB || path.endsWith('.ipynb')) && !skipped.test(path))
+        yield { path, text: readFileSync(source, 'latin1') };
+    }
+  }
+
   /** Returns the path of the first file of code that has a match. */
   findInCode(pattern: RegExp): string | undefined {
-    return this.selection.files.find(
-      ({ path, source, bytes }) => bytes <= MIB && !DOCUMENT.test(path) && pattern.test(readFileSync(source, 'latin1')),
-    )?.path;
+    for (const { path, text } of this.code()) if (pattern.test(text)) return path;
+    return undefined;
+  }
+
+  /** Returns what `keep` makes of each file of code, without holding all their texts. */
+  search<T>(keep: (path: string, text: string) => T | readonly T[], skipped?: RegExp): T[] {
+    return Array.from(this.code(skipped), ({ path, text }) => keep(path, text)).flat() as T[];
   }
 
   #isIncluded(source: string, isFolder = false): boolean {

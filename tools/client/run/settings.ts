@@ -5,6 +5,7 @@
 import { specOf } from '../../../aws/tasks/end.js';
 import { secretsOfTask } from '../../../core/tasks/cluster-secrets.js';
 import { sharedEnvironment } from '../../../core/tasks/queue/arrays/arrays.js';
+import { withValues } from '../../../core/tasks/queue/arrays/placeholders.js';
 import { withoutContinuation } from '../../../core/tasks/queue/continuation/continuation.js';
 import type { TaskFlag, TaskInput } from '../../../core/tasks/queue/input/task-options.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
@@ -36,10 +37,21 @@ const MAX_SWEEP_TEXT = 8_192;
 const without = (table: Table, keys: readonly string[]): Table =>
   Object.fromEntries(Object.entries(table).filter(([key, value]) => value !== undefined && !keys.includes(key)));
 
-/** @param root the absolute path of the folder that is sent */
-export function withSettings(task: TaskSpec, fields: Table, root: string): TaskSpec & { readonly runSettings: Table } {
+/** @param root the absolute path of the folder in which the program runs, which is `directory` in the project */
+export function withSettings(
+  task: TaskSpec,
+  fields: Table,
+  root: string,
+  directory = '.',
+): TaskSpec & { readonly runSettings: Table } {
   const isLong = JSON.stringify([fields.each, fields.array]).length > MAX_SWEEP_TEXT;
-  return { ...task, runSettings: without({ ...fields, root }, [...NOT_STORED, ...(isLong ? OF_ARRAYS : [])]) };
+  return {
+    ...task,
+    runSettings: without({ ...fields, root, ...(directory !== '.' && { directory }) }, [
+      ...NOT_STORED,
+      ...(isLong ? OF_ARRAYS : []),
+    ]),
+  };
 }
 
 export interface Settings {
@@ -97,7 +109,10 @@ export function inherit(old: TaskSpec, isArray: boolean, named: Settings): Inher
     }
   }
   const [oldRoot] = textsAt(old, 'runSettings.root');
-  return { command: named.command.length === 0 ? commandOf(old) : named.command, fields, kept, oldRoot };
+  const words = named.command.length === 0 ? commandOf(old) : named.command;
+  // A single member is no sweep any longer, so no node would put its values into the arguments.
+  const names = isArray ? [] : Object.keys(without(old.each ?? {}, Object.keys(tableAt(given, 'each'))));
+  return { command: withValues(words, names, tableAt(fields, 'env')), fields, kept, oldRoot };
 }
 
 const flagText = ([usage]: TaskFlag, value: unknown): string =>

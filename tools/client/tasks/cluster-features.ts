@@ -12,6 +12,10 @@ const OPTION_TEXTS: Readonly<Record<string, string>> = {
   clusterSecrets: 'a secret without an ARN',
   gpuModels: 'a GPU model',
   wholeWorkdir: '"." as a folder',
+  writableData: 'an output folder that overlaps its data',
+  resultsFrom: '--results-from',
+  git: '--git',
+  containerStart: '--project or an argument such as {LR} with an image',
 };
 
 /** Returns the first such task, with the end of a sentence about it. It makes no call unless a task requires a feature. */

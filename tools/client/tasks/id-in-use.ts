@@ -13,6 +13,8 @@ import { fromBeginning } from './continue/local-checkpoint.js';
 import { findNewerWork, isPartial, type NewerWork, newestOf, seenFrom } from './continue/newer-work.js';
 import { type Submitted as Continuing, planContinuations } from './continue/plan.js';
 import type { Place } from './continue/plan-types.js';
+import { CHOICES } from './run-layout.js';
+import { usersFiles } from './same-files.js';
 import { FILES, type OtherWork, VALUES } from './same-work.js';
 
 type Submitted = Omit<Continuing, 'fromStart'>;
@@ -130,9 +132,11 @@ async function oldInputLines(place: Place, names: readonly string[]): Promise<st
 /** Returns no line if the old archive cannot be read, for example because it has expired. */
 async function fileChanges({ transfer }: Place, old: Workdir, body: Buffer): Promise<string[]> {
   const before = await listWorkdir(transfer, old, new AbortController().signal).catch(() => null);
-  const edits = before === null ? [] : findEdits(before, zipListing(body));
+  const edits = before === null ? [] : findEdits(usersFiles(before), usersFiles(zipListing(body)));
   return Object.entries({ Changed: 'changed', New: 'added', Removed: 'removed' }).flatMap(([name, wanted]) => {
-    const paths = edits.flatMap(({ path, kind }) => (kind === wanted ? path : []));
+    const paths = edits.flatMap(({ path, kind }) =>
+      kind === wanted ? (path === CHOICES ? 'the options of run, or what they select' : path) : [],
+    );
     return paths.length === 0 ? [] : `${name}: ${several(paths)}`;
   });
 }

@@ -47,26 +47,6 @@ const programsIn = (files: Selection['files']): string[] =>
     .filter((content) => !content.includes(0))
     .map(String);
 
-/** These commands search a folder without following its links. */
-const SKIPS_LINKS: readonly (readonly [command: RegExp, advice: string])[] = [
-  [/(?<![\w.-])find[ \t]+(?!-L\b)[^|;&\n]{0,200}-type[ \t]+f\b/, '"find -type f" skips. Write "find -L"'],
-  [
-    /(?<![\w.-])[ef]?grep(?=[ \t])[^|;&\n]{0,200}[ \t](-[a-zA-Z]{0,9}r|--recursive\b)/,
-    '"grep -r" skips. Write "grep -R"',
-  ],
-];
-
-/**
- * Returns a function that gives advice for each such command in a task or in a file of the folder. It would skip the links
- * to the data, and the task would succeed without its input.
- */
-export function unfollowedLinkFinder({ files }: Selection): (texts: readonly string[]) => string[] {
-  const adviceFor = (texts: readonly string[]): string[] =>
-    SKIPS_LINKS.flatMap(([command, advice]) => (texts.some((text) => command.test(text)) ? advice : []));
-  const ofFiles = adviceFor(programsIn(files));
-  return (texts) => [...ofFiles, ...adviceFor(texts)];
-}
-
 /**
  * Returns a function that checks one task. It returns the entries that are not sent although the task or a file of the
  * folder names them, each entry only for the first such task.

@@ -16,18 +16,23 @@ interface Context {
 
 /** Projects keep such files in an otherwise ignored folder, so that Git has the folder. */
 const PLACEHOLDER = /(^|\/)(\.[^/]+|README[^/]*)$/i;
-const LIKELY_INPUT = /data|input|corpus|weights/i;
+export const LIKELY_INPUT = /data|input|corpus|weights/i;
 const SAMPLED_NAMES = 200;
 
-/** Returns sentences without the last period. @param paths those of folders end with a slash */
-export function missingInputText(selection: Selection, paths: readonly string[], context: Context): string {
-  const { root, files } = selection;
+/** Returns a function that finds the topmost folder around an entry that has nothing else to send, or the entry itself. */
+export function groupFinder({ files }: Selection): (path: string) => string {
   const filled = withFolders(files.filter(({ path }) => !PLACEHOLDER.test(path))).add('.');
-  /** Returns the topmost folder around an entry that has nothing else to send, or the entry itself. */
   const groupOf = (path: string): string => {
     const parent = posix.dirname(path);
     return filled.has(parent) ? path : groupOf(`${parent}/`);
   };
+  return groupOf;
+}
+
+/** Returns sentences without the last period. @param paths those of folders end with a slash */
+export function missingInputText(selection: Selection, paths: readonly string[], context: Context): string {
+  const { root } = selection;
+  const groupOf = groupFinder(selection);
   const groups = [...new Set(paths.map(groupOf))];
   const group = groups.find((one) => LIKELY_INPUT.test(one)) ?? groups[0] ?? '';
   const first = paths.find((path) => groupOf(path) === group) ?? group;
@@ -42,7 +47,7 @@ export function missingInputText(selection: Selection, paths: readonly string[],
   const isLink = !first.endsWith('/') && lstatSync(join(root, first)).isSymbolicLink();
   const hasMoreRules = first === group && group.endsWith('/') && hasIgnoredNames(root, group);
   const lines = hasMoreRules ? `the lines "!${rule}" and "!${rule}**"` : `the line "!${rule}"`;
-  // An old checkpoint would replace the task's own work, and as data, an output folder would be read-only.
+  // An old checkpoint would replace the task's own work.
   const caution = `If the program writes it, do not send it, and name a checkpoint with ${context.isFlags ? '--checkpoint' : '"checkpoint"'}`;
   const fix = isLink
     ? `It links to another place. To send it, add ${asData}, or replace the link with a copy`
@@ -74,7 +79,7 @@ function hasIgnoredNames(root: string, folder: string): boolean {
 }
 
 /** An ignored folder can have millions of entries, and need not be readable. */
-function firstEntries(path: string, most: number): { readonly name: string; readonly isFolder: boolean }[] {
+export function firstEntries(path: string, most: number): { readonly name: string; readonly isFolder: boolean }[] {
   try {
     const folder = opendirSync(path);
     const entries = Array.from({ length: most }, () => folder.readSync());

@@ -47,7 +47,7 @@ export interface HashOptions {
 }
 
 /** A file can have any time, but nodes would reject a listing with one before 1970 or too far in the future. */
-const LATEST_MS = Date.UTC(2199, 0);
+export const listedTimeMs = (ms: number): number => Math.min(Date.UTC(2199, 0), Math.max(0, Math.floor(ms)));
 /** This warning names more files than other notes do, because a user can exclude only those that it names. */
 const MAX_SENSITIVE = 100;
 const FILES_AT_ONCE = 4;
@@ -91,7 +91,7 @@ function list(folder: string): Result<ListedData> {
 }
 
 /** Returns where the data lies in a working folder. The data may be a link, and either path may lead through one. */
-function pathIn(workdir: string, data: string): string | undefined {
+export function pathIn(workdir: string, data: string): string | undefined {
   const real = (path: string): string => {
     try {
       return realpathSync(path);
@@ -175,7 +175,7 @@ async function hashFolder(
   const pieces = new Map<string, LocalPiece>();
   const files = data.files.map((file, index) => {
     const { path, bytes, isExecutable } = file;
-    const modifiedMs = Math.min(LATEST_MS, Math.max(0, Math.floor(file.modifiedMs)));
+    const modifiedMs = listedTimeMs(file.modifiedMs);
     const listed = { path, bytes, modifiedMs, ...(isExecutable && { isExecutable }), pieces: digests[index] ?? [] };
     for (const piece of piecesOf(listed)) pieces.set(piece.digest, { ...piece, file });
     return listed;

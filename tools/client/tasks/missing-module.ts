@@ -8,6 +8,9 @@ import type { PackedFolder } from './workdir.js';
 const LISTS = ['requirements.txt', 'uv.lock', 'poetry.lock', 'environment.yml', 'environment.yaml'];
 const PIP_SETUP = "--setup 'pip install -r requirements.txt'";
 
+export const SYNKTI_MODULE_TEXT =
+  'A task has only synkti.checkpoint and synkti.report, which "synkti run" puts on its PYTHONPATH. Do not install synkti from PyPI, because that name is not ours.';
+
 /** This is only a note, because an AMI can have the packages. */
 export function uninstalledNotes({ work, workdir }: TaskSpec, folders: readonly PackedFolder[]): string[] {
   const program = work.kind === 'process' ? basename(work.command[0] ?? '') : '';
@@ -24,12 +27,15 @@ export function missingModuleAdvice({ state, lease }: TaskView, spec: TaskSpec |
   const tail = state === 'failed' ? (lease?.tail ?? '') : '';
   const [, name] = /^ModuleNotFoundError: No module named '([\w.]{1,100})'\s*(?![\s\S])/m.exec(tail) ?? [];
   if (name === undefined || spec?.work.kind !== 'process') return [];
+  if (/^synkti(\.|$)/.test(name)) return [SYNKTI_MODULE_TEXT];
   const isRun = spec.work.command[1] === START;
   const fix =
     spec.workdir?.setup !== undefined
-      ? 'Add its package to those that the setup installs, and update your lock file if you have one.'
+      ? 'add its package to those that the setup installs, and update your lock file if you have one.'
       : isRun
-        ? 'List its package in a requirements.txt.'
-        : `Install its package, as with ${PIP_SETUP}, or use "synkti run".`;
-  return [`The task lacks the module ${name}. The packages of your machine are not sent. ${fix}`];
+        ? 'list its package in a requirements.txt, or use --active.'
+        : `install its package, as with ${PIP_SETUP}, or use "synkti run".`;
+  return [
+    `The task lacks the module ${name}. If that is your own code, send the folder that has it with ${isRun ? '--project' : '--workdir'}. Otherwise, ${fix}`,
+  ];
 }

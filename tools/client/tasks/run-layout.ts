@@ -6,12 +6,18 @@
  *     .synkti-run/environment.py            gives the task its own virtual environment
  *     .synkti-run/install.py, steps.json    the setup
  *     .synkti-run/lib/, bin/                on PYTHONPATH and on PATH
+ *     .synkti-run/choices.json              the options of `run` that change the results, if any
  */
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 
+export { PRIVATE_CHECKPOINT } from '../../../core/tasks/queue/files/result-layers.js';
+
 export const OWN_FOLDER = '.synkti-run';
 export const START = `${OWN_FOLDER}/start.sh`;
-export const PRIVATE_CHECKPOINT = '.synkti-checkpoint';
+export const CHOICES = `${OWN_FOLDER}/choices.json`;
+
+/** True for a file that follows from the user's files and choices, but that each release may write in its own way. */
+export const isOfRelease = (path: string): boolean => path.startsWith(`${OWN_FOLDER}/`) && path !== CHOICES;
 
 /** Returns the command as the user wrote it, apart from `python` before a script. */
 export const commandOf = ({ work }: Pick<TaskSpec, 'work'>): readonly string[] =>

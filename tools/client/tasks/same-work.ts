@@ -19,6 +19,9 @@ import { withoutContinuation } from '../../../core/tasks/queue/continuation/cont
 import { dataIdentity } from '../../../core/tasks/queue/data/data-urls.js';
 import type { TaskSpec, Workdir } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
+import { onceFor, type TaskFiles } from './continue/files.js';
+import { isOfRelease } from './run-layout.js';
+import { hasSameFiles } from './same-files.js';
 
 export const FILES = 'files in the working folder';
 export const VALUES = 'values of the sweep';
@@ -27,8 +30,8 @@ export const VALUES = 'values of the sweep';
 const WORK: Readonly<Record<string, (task: TaskSpec) => unknown>> = {
   'command or image': ({ work }) => work,
   'environment variables': (task) => [sharedEnvironment(task), secretsOfTask(task)],
-  [FILES]: ({ workdir }) => workdir?.sha256,
-  setup: ({ workdir }) => [workdir?.setup, workdir?.setupFiles],
+  'results of other tasks': ({ workdir }) => workdir?.results?.map(({ id }) => id),
+  setup: ({ workdir }) => [workdir?.setup, workdir?.setupFiles?.filter((path) => !isOfRelease(path))],
   data: ({ data }) => data.map(dataIdentity),
   'tasks that they wait for': ({ after }) => after,
   'output folder': ({ output }) => output,
@@ -48,6 +51,7 @@ export interface OtherWork {
 /**
  * Returns the first submitted task whose ID, or the ID of one of whose members, stands for other work.
  * @param known sorted by ID and run, with the arrays that the tasks read
+ * @param files without it, working folders with other digests count as different
  * @throws UserError if a single task has the ID of a member
  */
 export async function findOtherWork(
@@ -55,10 +59,19 @@ export async function findOtherWork(
   tasks: readonly TaskSpec[],
   arrays: ReadonlyMap<string, readonly number[]>,
   known: readonly TaskView[],
+  files?: Pick<TaskFiles, 'workdirOf'>,
 ): Promise<OtherWork | null> {
   const latest = new Map(known.map((view) => [view.id, view]));
   const readSpec = specReader(store);
   const find = byName(known);
+  const haveSameFiles = onceFor(
+    (specs: readonly TaskSpec[]) => specs.map(({ workdir }) => workdir?.sha256).join(),
+    async (specs) => {
+      if (specs[0]?.workdir?.sha256 === specs[1]?.workdir?.sha256) return true;
+      const [old, now] = await Promise.all(specs.map((spec) => files?.workdirOf(spec).catch(() => null)));
+      return old != null && now != null && hasSameFiles(old, now);
+    },
+  );
   const found = await inParallel(tasks, async (task): Promise<OtherWork[]> => {
     const members = arrays.get(task.id)?.flatMap((index) => latest.get(memberId(task.id, index)) ?? []);
     const stranger = members?.find((view) => view.array !== task.id);
@@ -70,6 +83,7 @@ export async function findOtherWork(
       const names = Object.entries(WORK).flatMap(([name, of]) =>
         spec === null || isDeepStrictEqual(of(withoutContinuation(spec)), of(task)) ? [] : name,
       );
+      if (spec !== null && !(await haveSameFiles([spec, task]))) names.push(FILES);
       if (!isDeepStrictEqual(view.values, taskValues(task, view.id))) names.push(VALUES);
       // A retry reads the members that an array had at the first submission. An array may get new tasks all the same.
       const grown = (members === undefined ? spec?.inputArrays : [])?.filter(

@@ -18,6 +18,7 @@ import { type ClusterAccess, openCluster } from '../cluster/open.js';
 import { adviceWithoutApp } from '../up/origin.js';
 import { planTasks } from './after.js';
 import { findUnsupported } from './cluster-features.js';
+import { TaskFiles } from './continue/files.js';
 import { writeHints } from './continue/newer-work.js';
 import { planContinuations } from './continue/plan.js';
 import type { CarriedPart, Comparison } from './continue/plan-types.js';
@@ -26,10 +27,10 @@ import { otherWorkText } from './id-in-use.js';
 import { type HashedData, type HashOptions, hashData } from './local-data.js';
 import { findTooNew } from './older-cluster.js';
 import { type PutEnd, putTasks } from './put.js';
-import { findOtherWork, type OtherWork } from './same-work.js';
+import { findOtherWork } from './same-work.js';
 import { nameOfTask, type Submission } from './submission.js';
 import { refuseUnsetSecrets } from './unset-secrets.js';
-import { type PackedFolder, uploadFolder, withoutModes } from './workdir.js';
+import { type PackedFolder, uploadFolder } from './workdir.js';
 
 /** Tasks that the cluster accepts. */
 export interface Accepted extends Pick<Submission, 'folders' | 'givenIds' | 'arrays'> {
@@ -99,9 +100,7 @@ export async function checkTasks(
     const members = [...arrays].flatMap(([id, indexes]) => indexes.map((index) => memberId(id, index)));
     const producers = tasks.flatMap(({ data }) => data.flatMap((url) => producerOf(url) ?? []));
     const known = await reader.read([...tasks.map(({ id }) => id), ...members, ...producers]);
-    const other = await findOtherWork(store, tasks, arrays, known.tasks);
-    const asEarlier = other && packedAsEarlier(listed, other);
-    if (asEarlier !== null) return checkTasks(session, access, asEarlier, hashing);
+    const other = await findOtherWork(store, tasks, arrays, known.tasks, new TaskFiles(place, folders, []));
     if (other !== null) throw new UserError(await otherWorkText(place, other, submission));
     refuseUsed(tasks, known.tasks, name);
     refuseArrayIds(
@@ -144,22 +143,6 @@ export async function checkTasks(
     givenIds,
     arrays,
   };
-}
-
-/**
- * Releases before 0.5 packed the same files into another archive, so a repeated submission would be refused as other
- * work. Returns the submission with that archive, or null if the files really differ.
- */
-export function packedAsEarlier(submission: Submission, { task, oldWorkdir }: OtherWork): Submission | null {
-  const folder = submission.folders.find(({ sha256 }) => sha256 === task.workdir?.sha256);
-  const earlier = folder !== undefined && oldWorkdir?.bytes === folder.bytes ? withoutModes(folder) : null;
-  if (earlier === null || earlier.sha256 !== oldWorkdir?.sha256) return null;
-  const repack = (one: TaskSpec): TaskSpec =>
-    one.workdir !== undefined && one.workdir.sha256 === folder?.sha256
-      ? { ...one, workdir: { ...one.workdir, sha256: earlier.sha256 } }
-      : one;
-  const folders = submission.folders.map((one) => (one === folder ? earlier : one));
-  return { ...submission, tasks: submission.tasks.map(repack), folders };
 }
 
 /** Each further round means that yet another command has added members to the same array. */

@@ -52,6 +52,8 @@ export interface Selection {
   readonly otherCase: string[];
   /** Files and folders with entries that only the rules of Git exclude, other than virtual environments. */
   readonly ignoredByGit: string[];
+  /** The empty folders that only the rules of Git exclude. */
+  readonly emptyIgnored: string[];
   /** The folders that no rule excludes, each before those in it. */
   readonly folders: string[];
   /** Snakemake's records about `files`, and whether `.synktiignore` excludes each. */
@@ -97,6 +99,7 @@ export function selectFiles(root: string, used: readonly string[] = [], lifted?:
     excludedEnvironments: [],
     otherCase: [],
     ignoredByGit: [],
+    emptyIgnored: [],
     folders: [],
     records: [],
   };
@@ -197,7 +200,8 @@ function judge(
       : around === 'tracked' || verdict('allExact') === 'ignored';
     if (!isExact) walk.otherCase.push(isFolder ? `${path}/` : path);
     if (isVirtual) walk.excludedEnvironments.push(path);
-    else if (own !== 'ignored' && !(isFolder && isEmpty(source))) walk.ignoredByGit.push(isFolder ? `${path}/` : path);
+    else if (own !== 'ignored' && isFolder && isEmpty(source)) walk.emptyIgnored.push(path);
+    else if (own !== 'ignored') walk.ignoredByGit.push(isFolder ? `${path}/` : path);
     return 'left out';
   }
   if (!isVirtual) return around;

@@ -1,5 +1,5 @@
 /**
- * Packs a folder of the user for tasks, and uploads it. Its key is its digest, so the same contents are uploaded only
+ * Packs a folder of the user for tasks, and uploads it. Its key is its digest, so unchanged files are uploaded only
  * once. workdir-files.ts selects its files.
  */
 
@@ -11,7 +11,7 @@ import { inParallel } from '../../../aws/parallel.js';
 import { renewObject } from '../../../aws/renew-object.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { Transfer, UploadedPart } from '../../../aws/transfer.js';
-import { unzip, type ZipEntry, zip } from '../../../aws/zip.js';
+import { type ZipEntry, zip } from '../../../aws/zip.js';
 import { failure, type Result } from '../../../core/result.js';
 import { BOUNDS } from '../../../core/tasks/queue/fields.js';
 import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
@@ -23,8 +23,9 @@ import { UserError } from '../../../core/text/user-error.js';
 import { MIB } from '../../../core/units.js';
 import { findBareRule, isDownload, liftedText } from './download-rules.js';
 import { usesEnvironment } from './environments.js';
-import { missingInputFinder, unfollowedLinkFinder } from './ignored-inputs.js';
+import { missingInputFinder } from './ignored-inputs.js';
 import { missingInputText } from './input-advice.js';
+import { listedTimeMs } from './local-data.js';
 import { nameProblem, SECRETS_FILE, scriptsWithCrlf } from './odd-files.js';
 import { findSkippedRule, findStaleOutput, mentionsSnakemake, RECORDS_FOLDER, withFolders } from './snakemake.js';
 import { type Exception, type Found, type Selection, selectFiles, withoutData } from './workdir-files.js';
@@ -90,7 +91,6 @@ export function createPacker(isFlags = false, project?: ProjectFiles) {
   const plain = new Map<string, Result<Selection>>();
   const packed = new Map<string, Result<PackedFolder>>();
   const finders = new Map<string, ReturnType<typeof missingInputFinder>>();
-  const linkFinders = new Map<string, ReturnType<typeof unfollowedLinkFinder>>();
   const touching = new Map<string, boolean>();
   const notes = new Set<string>();
   return {
@@ -147,13 +147,6 @@ export function createPacker(isFlags = false, project?: ProjectFiles) {
         const text = missingInputText(selection.value, lacking, { folder, isFlags, isRefused: whole !== undefined });
         if (whole !== undefined) return failure(text);
         notes.add(`${text}.`);
-      }
-      if (links.length > 0) {
-        const findLinks = linkFinders.get(finderKey) ?? unfollowedLinkFinder(withoutData(selection.value, left));
-        linkFinders.set(finderKey, findLinks);
-        for (const advice of findLinks(texts)) {
-          notes.add(`the task gets the files of ${links[0]} as links, which ${advice}.`);
-        }
       }
       const skipped = output === undefined ? null : findSkippedRule(texts[0] ?? '', output, selection.value.files);
       return skipped === null ? { ok: true, value: { sha256, bytes } } : failure(skipped);
@@ -217,8 +210,8 @@ function pack(
   if (stale !== null) return failure(stale);
   const unnamable = found.find(({ path }) => path.includes('\\'));
   if (unnamable !== undefined) return failure(nameProblem(unnamable.path, 'has a backslash'));
-  const entries = readEntries(found, isWorkflow);
-  const body = zip([...entries, ...added.map((entry) => ({ ...entry, ...(isWorkflow && { rank: 1 }) }))]);
+  const entries = readEntries(found);
+  const body = zip([...entries, ...added.map((entry) => ({ ...entry, rank: 1 }))]);
   const sha256 = createHash('sha256').update(body).digest('hex');
   const sent = new Set(found);
   const omitted = files.filter((file) => !sent.has(file)).map(shownPath);
@@ -267,23 +260,22 @@ export function emptyFolders(folders: readonly string[], files: readonly Found[]
     .map((path) => `${path}/`);
 }
 
-/** @param isRanked keeps the order of the times, from which a workflow tells which of its results are outdated */
-function readEntries(found: readonly Found[], isRanked: boolean): ZipEntry[] {
+/** Files keep their times, from which programs such as make tell which of their results are outdated. */
+function readEntries(found: readonly Found[]): ZipEntry[] {
   const files = found.map((file) => ({ ...file, stats: statSync(file.source) }));
-  const times = [...new Set(files.map(({ stats }) => stats.mtimeMs))].sort((a, b) => a - b);
-  const ranks = new Map(times.map((time, index) => [time, index + 1]));
+  const times = new Map<number, Pick<ZipEntry, 'rank' | 'modifiedUs'>>();
+  let modifiedUs = 0;
+  for (const ms of [...new Set(files.map(({ stats }) => stats.mtimeMs))].sort((a, b) => a - b)) {
+    // Local data has whole milliseconds, so a finer time could make a file newer than the data that was written after it.
+    modifiedUs = Math.max(modifiedUs + 1, listedTimeMs(ms) * 1_000);
+    times.set(ms, { rank: times.size + 1, modifiedUs });
+  }
   return files.map(({ path, source, stats }) => ({
     path,
     bytes: readFileSync(source),
     ...((stats.mode & 0o100) === 0 && { isData: true }),
-    ...(isRanked && { rank: ranks.get(stats.mtimeMs) ?? 0 }),
+    ...times.get(stats.mtimeMs),
   }));
-}
-
-/** Returns the same files as a release before 0.5 packed them, which marked all of them as executable. */
-export function withoutModes(packed: PackedFolder): PackedFolder {
-  const body = zip(unzip(packed.body).map(({ path, bytes }) => ({ path, bytes })));
-  return { ...packed, body, sha256: createHash('sha256').update(body).digest('hex') };
 }
 
 /** Names the largest entries, because a forgotten data set or environment is the usual reason. */

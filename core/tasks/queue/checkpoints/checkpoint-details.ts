@@ -83,7 +83,7 @@ const OVERLAY = {
   deleted: (field) => field.list(0, Number.MAX_SAFE_INTEGER).map(deletedPath),
   /** The raw paths of the task's home and of its cached folders. A restore moves links into them to their new paths. */
   places: (field) => field.list(0, 100).map(rawText),
-  /** In a continued task, the raw paths of the provided entries whose times differ from those of the workdir. */
+  /** The raw paths of the provided entries whose times differ from those of the workdir, as in a continued task. */
   times: optional((field) =>
     field.list(0, 2 * MAX_FILES).map((entry) => entry.fields({ path: deletedPath, modifiedUs: microseconds })),
   ),

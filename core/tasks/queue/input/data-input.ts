@@ -34,18 +34,16 @@ export function resolveData(input: TaskInput, add: AddData | undefined): { data:
     return url;
   });
   const paths = [...links.keys()];
-  for (const path of paths) {
-    refuseOverlap(path, 'output', input.output);
-    refuseOverlap(path, 'checkpoint', input.checkpoint?.folder);
+  const saved = paths.find((path) => overlaps(path, input.checkpoint?.folder));
+  if (saved !== undefined) {
+    throw new Problem(
+      `the data ${show(saved)} cannot overlap the checkpoint ${show(input.checkpoint?.folder)}, or the task would resume from your local files. Use separate folders, such as data/raw and data/processed.`,
+    );
   }
   // The link to a folder also leads to the data in it.
   const topmost = [...links].filter(([path]) => !paths.some((top) => top !== path && isAtOrBelow(path, top)));
   return { data, dataLinks: links.size === 0 ? undefined : topmost.map(([path, target]) => ({ path, target })) };
 }
 
-function refuseOverlap(path: string, option: string, folder: string | undefined): void {
-  if (folder === undefined || !(isAtOrBelow(path, folder) || isAtOrBelow(folder, path))) return;
-  throw new Problem(
-    `the data ${show(path)} is read-only, so it cannot overlap the ${option} ${show(folder)}. Use separate folders, such as data/raw and data/processed.`,
-  );
-}
+export const overlaps = (path: string, folder: string | undefined): boolean =>
+  folder !== undefined && (isAtOrBelow(path, folder) || isAtOrBelow(folder, path));

@@ -21,6 +21,10 @@ export const FEATURES = {
   clusterSecrets: '0.6.0',
   gpuModels: '0.6.0',
   disk: '0.6.0',
+  writableData: '0.8.0',
+  resultsFrom: '0.8.0',
+  git: '0.8.0',
+  containerStart: '0.8.0',
 } as const;
 export type Feature = keyof typeof FEATURES;
 

@@ -2,11 +2,11 @@
 import { describe, expect, it } from 'vitest';
 import { changesBetween } from '../../../../core/tasks/continuation/changes.js';
 import {
+  archivedTimeUs,
   editsBelow,
   findCollisions,
   findEdits,
   findOlderAdditions,
-  rankedTimeUs,
   rebaseOverlay,
   withoutEdited,
 } from '../../../../core/tasks/continuation/edits.js';
@@ -70,8 +70,8 @@ describe('edits', () => {
     const { overlay } = rebaseOverlay(state, change).details;
     expect(overlay).toMatchObject({ source: change.source, providedUs: 5, deleted: ['d/x'] });
     expect(Object.fromEntries(overlay?.times?.map(({ path, modifiedUs }) => [path, modifiedUs]) ?? [])).toEqual({
-      a: rankedTimeUs(1),
-      c: rankedTimeUs(3),
+      a: archivedTimeUs({ rank: 1 }),
+      c: archivedTimeUs({ rank: 3 }),
       old: 7,
       'd/y': 1e15 - 10,
       b: 1e15,

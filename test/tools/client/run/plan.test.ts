@@ -171,7 +171,7 @@ it.each([
   ['option("--lr", envvar="LR")', false],
 ])('tells whether %j ignores the variable of a sweep', async (code, isNamed) => {
   const { notes } = await plan({ 'a.py': code }, { fields: { each: { LR: ['1', '2'] } } });
-  expect(notes.includes(`sh -c 'python a.py --lr "$LR"'`)).toBe(isNamed);
+  expect(notes.includes(`--lr '{LR}'`)).toBe(isNamed);
 });
 
 it('refuses an output that an interruption would cut, unless the caller reports that', async () => {

@@ -72,22 +72,3 @@ it('offers no ignore rule for a link, which would not send it', () => {
   symlinkSync(tmpdir(), join(root, 'data'));
   expect(noteOf()).toContain(`It links to another place. To send it, add --data ${root}/data, or replace`);
 });
-
-it.each([
-  ['grep -r x data', true],
-  ['grep -i x -nrl data', true],
-  ['egrep --recursive x', true],
-  ['grep -R --color x data | sort -r; pgrep -r D', false],
-])('tells whether %s would miss the data', (script, isNamed) => {
-  write({ 'run.sh': script, 'data/a': '' });
-  expect(noteOf({ data: [join(root, 'data')] }).includes('Write "grep -R"')).toBe(isNamed);
-});
-
-it.each([
-  ['find data -type f', true],
-  ['n=$(find . -name "*.csv" -type f | wc -l)', true],
-  ['find data -name a; find -L data -type f; refind data -type f', false],
-])('tells whether %s would skip the links to the data', (script, isNamed) => {
-  write({ 'run.sh': script, 'data/a': '' });
-  expect(noteOf({ data: [join(root, 'data')] }).includes('Write "find -L"')).toBe(isNamed);
-});

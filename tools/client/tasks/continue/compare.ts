@@ -7,6 +7,7 @@ import { splitMemberId } from '../../../../core/tasks/queue/arrays/member-id.js'
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
 import type { TaskQueue } from '../named-tasks.js';
 import { readStartTimes } from '../outdated.js';
+import { usersFiles, withModes } from '../same-files.js';
 import { isUnfinished } from './advice.js';
 import { filesKey } from './files.js';
 import type { Origin } from './origins.js';
@@ -42,14 +43,14 @@ export async function findDifferences(
   return distinct(found.flat(), (one) => JSON.stringify(one));
 }
 
-/** A file that has only become executable is no edit that outdates results, but it is a difference. */
-const withModes = (listing: Listing): Listing =>
-  new Map([...listing].map(([path, file]) => [path, { ...file, checksum: `${file.checksum} ${file.isExecutable}` }]));
-
 const compareFiles = (kind: 'file' | 'data', before: Listing | null, after: Listing | null): Difference[] =>
   before === null || after === null
     ? [{ kind, name: '.', change: 'unknown' }]
-    : findEdits(withModes(before), withModes(after)).map(({ path, kind: change }) => ({ kind, name: path, change }));
+    : findEdits(withModes(usersFiles(before)), withModes(usersFiles(after))).map(({ path, kind: change }) => ({
+        kind,
+        name: path,
+        change,
+      }));
 
 /** A task reads the last run that was done at its start. So the old work that began first has had the oldest input. */
 async function comparePredecessors(

@@ -1,0 +1,91 @@
+/** Lays the results of other tasks over a working folder: see core/tasks/queue/files/result-layers.ts. */
+import { chmod, lstat, mkdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { ancestorsOf } from '../../../core/tasks/continuation/edits.js';
+import { sourceOf } from '../../../core/tasks/queue/continuation/continuation.js';
+import { producerOf } from '../../../core/tasks/queue/fields.js';
+import { type ResultLayer, statePathOf } from '../../../core/tasks/queue/files/result-layers.js';
+import { checkpointPathOf } from '../../../core/tasks/queue/files/task-folders.js';
+import { several } from '../../../core/text/format.js';
+import { mapConcurrently } from '../bucket/requests.js';
+import { totalBytes } from '../files/file-info.js';
+import { RUNNABLE_DATA_MODE } from '../files/modes.js';
+import type { Times } from '../files/provided-times.js';
+import { type CachedFile, copyCached, listCached } from '../inputs/cached-tree.js';
+import type { ExecutionContext } from './execution-options.js';
+
+interface Layering extends Pick<ExecutionContext, 'spec' | 'note' | 'restore' | 'cache'> {
+  readonly workFolder: string;
+  /** The folder of each entry of `data` in the node's cache. */
+  readonly cached: readonly string[];
+  /** The files that the user has sent. */
+  readonly sent: Times;
+}
+
+const MAX_NAMES = 15;
+
+/** Returns the times that the new files must get. */
+export async function layResults(options: Layering): Promise<Times> {
+  const { spec, workFolder, sent, note, cache } = options;
+  const times = new Map<string, number>();
+  for (const layer of spec.workdir?.results ?? []) {
+    const files = await filesOf(layer, options);
+    await cache.freeUpSpace(totalBytes(files));
+    // What is in the way can be a link of the setup or of the data, so it is removed, and never followed.
+    for (const path of new Set(files.flatMap((file) => ancestorsOf(file.path)))) {
+      const folder = join(workFolder, path);
+      if ((await lstat(folder).catch(() => null))?.isDirectory() === true) continue;
+      await rm(folder, { force: true });
+      await mkdir(folder);
+    }
+    await mapConcurrently(files, async (file) => {
+      await rm(join(workFolder, file.path), { force: true, recursive: true });
+      await copyCached(file, workFolder);
+      await chmod(join(workFolder, file.path), RUNNABLE_DATA_MODE);
+      times.set(file.path, layer.modifiedMs * 1_000);
+    });
+    const replaced = sentPaths(files, sent);
+    if (replaced.length > 0) note(`The results of ${layer.id} replace your ${several(replaced, MAX_NAMES)}.`);
+  }
+  return times;
+}
+
+const sentPaths = (files: readonly CachedFile[], sent: Times): string[] =>
+  files.flatMap(({ path }) => (sent.has(path) ? path : [])).sort();
+
+/** Another script would take the saved state for its own, and skip its work. */
+async function filesOf(layer: ResultLayer, { spec, cached, restore, note }: Layering): Promise<CachedFile[]> {
+  const source = cached[spec.data.indexOf(`task:${layer.id}`)];
+  if (source === undefined) throw new Error(`the data of the task lacks the results of ${layer.id}`);
+  const { files } = await listCached(source, layer.path ?? '.');
+  const folder = spec.suspend === true ? undefined : checkpointPathOf(spec);
+  const others = files.filter(({ path }) => statePathOf(path) === null);
+  if (files.length === 0) note(`${layer.id} has no results, so the task sees only your files.`);
+  if (folder === undefined || others.length === files.length) return others;
+  if (!layer.isSameScript) {
+    note(`The task does not get the state that ${layer.id} has saved, because that task ran another script.`);
+    return others;
+  }
+  // The restore of the task's own checkpoint comes later, and replaces the state.
+  if (restore === null && sourceOf(spec) === null) {
+    note(`The task starts from the state that ${layer.id} has saved, because it runs the same script.`);
+  }
+  const state = new Map(files.map((file) => [statePathOf(file.path), file]));
+  return [
+    ...others,
+    ...[...state].flatMap(([path, file]) => (path === null ? [] : { ...file, path: join(folder, path) })),
+  ];
+}
+
+/** A program that opens such a file at its usual path reads the user's old version, and not that of the other task. */
+export async function noteShadowedOutputs({ spec, cached, sent, note }: Layering): Promise<void> {
+  for (const [index, id] of spec.data.map(producerOf).entries()) {
+    // Only `synkti run` has the flag.
+    if (id === null || !('runSettings' in spec) || spec.workdir?.results?.some((layer) => layer.id === id)) continue;
+    const paths = sentPaths((await listCached(cached[index] ?? '', '.')).files, sent);
+    if (paths.length === 0) continue;
+    note(
+      `The working folder has your ${several(paths)}, and not the version of ${id}, which is in $SYNKTI_DATA_DIR/${index}. To replace your files with its results, use --results-from ${id} in place of --data task:${id}`,
+    );
+  }
+}

@@ -1,0 +1,75 @@
+/** The commands that `synkti run` prints after a refusal or a failure. */
+import type { TaskView } from '../../../aws/tasks/view.js';
+import { wrap } from '../../../core/text/format.js';
+import { shellWord } from '../../../core/text/split-command.js';
+import { withNpx, wrapAroundCommands } from '../../client/cluster/suggestions.js';
+import { asFlags, type Changes } from '../../client/run/correction.js';
+import { diagnose } from '../../client/run/diagnosis/diagnose.js';
+import type { RunPlan } from '../../client/run/plan.js';
+import { asWritten } from '../../client/run/program.js';
+import type { Inherited } from '../../client/run/settings.js';
+import { adviceAfterFailure, findVersions } from '../../client/tasks/continue/advice.js';
+import { changesText } from '../../client/tasks/submission.js';
+import type { Accepted } from '../../client/tasks/submit.js';
+import { flagWords, type TaskFlags } from '../../client/tasks/task-flags.js';
+import type { CommandSession } from '../session.js';
+
+/** What the user has typed, and what `--continue` has added. */
+export interface Typed extends Pick<Inherited, 'command' | 'kept'> {
+  readonly flags: TaskFlags;
+}
+
+const variablesOf = ({ env = [] }: TaskFlags): string[] => [env].flat().map(String);
+const nameOf = (variable: string): string => variable.replace(/=.*/s, '');
+
+export function commandWith({ flags, command, kept }: Typed, changes: TaskFlags): string {
+  const added = variablesOf(changes);
+  const earlier = variablesOf(flags).filter((one) => !added.map(nameOf).includes(nameOf(one)));
+  const changed: TaskFlags = { ...flags, ...changes, env: [...earlier, ...added] };
+  if (changed.continue === undefined && kept.length > 0) {
+    return `${changesText(flags, changes)}, and name the settings under "As before"`;
+  }
+  // A value of --env can be a secret, which must not reach a build log.
+  if (earlier.some((one) => one.includes('=') && nameOf(one) !== 'PYTHONPATH')) return changesText(flags, changes);
+  return ['synkti', 'run', ...flagWords(changed), ...asWritten(command)].map(shellWord).join(' ');
+}
+
+export const correctedCommand = (typed: Typed, changes: Changes, more: TaskFlags = {}): string =>
+  withNpx(
+    `  ${commandWith({ ...typed, command: changes.command ?? typed.command }, { ...asFlags(changes), ...more })}`,
+  );
+
+interface Ended {
+  readonly plan: RunPlan;
+  readonly accepted: Accepted;
+  readonly tasks: readonly TaskView[];
+}
+
+/** Returns the likely cause with one command, which keeps the finished work if there is any. */
+export async function failureText(
+  session: CommandSession,
+  typed: Typed,
+  { plan, accepted, tasks }: Ended,
+): Promise<string> {
+  const lease = tasks.find(({ state }) => state === 'failed')?.lease;
+  // The user's files can have changed or gone meanwhile, which must not hide the advice to continue.
+  const found = lease ? await diagnose({ ...plan, env: process.env }, lease).catch(() => null) : null;
+  const changes = found?.changes ?? null;
+  const cause = found === null ? '' : `\n${wrapAroundCommands(session.suggest(found.cause), 80).join('\n')}\n`;
+  // A continued task takes the program and all other flags from this one.
+  const { cluster, profile, region, endpoint, local } = typed.flags;
+  const short = { flags: { cluster, profile, region, endpoint, local }, command: [], kept: [] };
+  const continuing = (more: TaskFlags): string => correctedCommand(short, changes ?? {}, more).trim();
+  // The saved files have their paths in the old project, and an empty list would not replace the old one.
+  const startsOver = changes?.project !== undefined || changes?.data?.length === 0;
+  const keeping =
+    startsOver || session.json
+      ? ''
+      : await adviceAfterFailure(accepted, accepted.tasks, { ...accepted, commandWith: continuing });
+  if (changes === null || keeping !== '') return cause + keeping;
+  const id = accepted.givenIds ? (await findVersions(accepted, plan.task.id)).free : undefined;
+  return `${cause}Run this instead:\n${correctedCommand(typed, changes, { id })}\n`;
+}
+
+export const refusalText = (typed: Typed, cause: string, changes: Changes): string =>
+  [...wrap(cause, 72), 'Run this instead:', correctedCommand(typed, changes)].join('\n');

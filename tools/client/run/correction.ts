@@ -1,0 +1,49 @@
+/** A problem of a command, with the options that solve it. The command line prints them as one corrected command. */
+import { relative } from 'node:path';
+import { shellWord } from '../../../core/text/split-command.js';
+import { UserError } from '../../../core/text/user-error.js';
+import type { RunOptions } from '../tasks/run-options.js';
+import { flagWords, type TaskFlags } from '../tasks/task-flags.js';
+
+/** Each value replaces that of its option, except that `env` adds variables. New paths are absolute. */
+export interface Changes extends Partial<RunOptions> {
+  readonly data?: readonly string[];
+  readonly env?: readonly string[];
+  readonly memory?: string;
+  readonly command?: readonly string[];
+}
+
+export interface Correction {
+  /** Whole sentences. */
+  readonly cause: string;
+  /** This is null if no option helps. The cause then says what to do. */
+  readonly changes: Changes | null;
+}
+
+/** Stops a submission. Its message is for Python, which has no command line to correct. */
+export class Correctable extends UserError {
+  readonly correction: Correction & { readonly changes: Changes };
+  constructor(correction: Correctable['correction']) {
+    super(`${correction.cause}\nUse ${changesWords(correction.changes, false)}`);
+    this.correction = correction;
+  }
+}
+
+/** Returns flags with paths as a user would type them. */
+export function asFlags({ command: _, ...changes }: Changes): TaskFlags {
+  const typed = (path: string): string => (path.startsWith('/') ? relative('.', path) || '.' : path);
+  const { project, data } = changes;
+  const flags = { ...changes, ...(project && { project: typed(project) }), ...(data && { data: data.map(typed) }) };
+  return Object.fromEntries(Object.entries(flags).map(([name, value]) => [name, value === false ? undefined : value]));
+}
+
+/** Writes the changes as flags, or as keywords of Python. */
+export function changesWords(changes: Changes, isFlags: boolean): string {
+  if (isFlags) return flagWords(asFlags(changes)).map(shellWord).join(' ');
+  const keyword = (name: string): string => ({ with: 'with_', resultsFrom: 'results_from' })[name] ?? name;
+  const literal = (value: unknown): string =>
+    ({ true: 'True', false: 'False' })[JSON.stringify(value)] ?? JSON.stringify(value);
+  return Object.entries(changes)
+    .map(([name, value]) => `${keyword(name)}=${literal(value)}`)
+    .join(', ');
+}

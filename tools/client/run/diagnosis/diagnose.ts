@@ -1,0 +1,83 @@
+/** Finds the likely cause of a failure of `synkti run` in the end of its log, and the options that remove it. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { stripVTControlCharacters } from 'node:util';
+import type { Lease } from '../../../../core/tasks/queue/task.js';
+import { failureCause, splitNodeLines } from '../../tasks/failure.js';
+import type { Correction } from '../correction.js';
+import { outerFolders } from '../surroundings.js';
+import { couldUseActive, type Failure, lastMatch, type Rule, USE_ACTIVE } from './failure.js';
+import { missingModule } from './modules.js';
+import { missingPath, readOnlyData, unsentInput } from './paths.js';
+import { missingProgram } from './programs.js';
+
+/** Git, GitPython, DVC, and libraries that find the root of a project by its `.git`. */
+const NO_REPOSITORY =
+  /not a git repository|InvalidGitRepositoryError|not tracked by any supported SCM|Command '\W*git\b|Project root (directory )?not found/i;
+
+const missingRepository: Rule = ({ project, wanted, tail }) => {
+  const top = [project.root, ...outerFolders(project)].find((folder) => existsSync(join(folder, '.git')));
+  if (top === undefined || wanted.git || !NO_REPOSITORY.test(tail)) return null;
+  return {
+    cause: 'The task has no Git repository.',
+    changes: { git: true, ...(top !== project.root && { project: top }) },
+  };
+};
+
+const missingVariable: Rule = ({ tail, env, task }) => {
+  const name = lastMatch(
+    tail,
+    /KeyError: '([A-Z]\w+)'$|\b([A-Z]\w+): (?:unbound variable|parameter (?:null or )?not set)|[Vv]ariable '?([A-Z]\w+)/gm,
+  );
+  if (name === undefined || env[name] === undefined || name in task.environment) return null;
+  const cause = `The task does not get the variables of your shell, such as ${name}.`;
+  if (!/TOKEN|KEY|SECRET|PASS|CREDENTIAL/.test(name) && !/:\/\/.*@/.test(env[name]))
+    return { cause, changes: { env: [name] } };
+  return { cause: `${cause} Add --secret ${name} after you have stored it: synkti secrets set ${name}`, changes: null };
+};
+
+/** These errors are what a program usually gets from a library that has changed. */
+const OTHER_VERSION =
+  /^(ImportError|AttributeError|TypeError: .*(keyword|positional) argument|ValueError: numpy\.dtype size|\S*InvalidParameterError)/m;
+
+const otherVersions: Rule = (failure) =>
+  OTHER_VERSION.test(failure.tail) && couldUseActive(failure)
+    ? {
+        cause: "If the program works here, the task's packages may differ from those of your active environment.",
+        changes: USE_ACTIVE,
+      }
+    : null;
+
+/** The more certain rules come first. */
+const RULES: readonly Rule[] = [
+  readOnlyData,
+  missingModule,
+  missingProgram,
+  missingPath,
+  missingVariable,
+  missingRepository,
+  otherVersions,
+  unsentInput,
+];
+
+/** Returns null if the failure looks like the program's own. */
+export async function diagnose(run: Omit<Failure, 'tail'>, lease: Lease): Promise<Correction | null> {
+  const log = stripVTControlCharacters(lease.tail);
+  if (failureCause(lease) === 'out of memory') {
+    return {
+      cause: 'The task has run out of memory.',
+      changes: { memory: `${Math.ceil(run.task.memoryMiB / 512)}GiB` },
+    };
+  }
+  if (splitNodeLines(log).isOfSetup) {
+    const cause = 'The packages could not be installed. Those of your active environment can take their place.';
+    return couldUseActive({ ...run, tail: log }) ? { cause, changes: USE_ACTIVE } : null;
+  }
+  // What a program has printed before its first traceback did not end it.
+  const failure = { ...run, tail: log.slice(Math.max(0, log.indexOf('Traceback (most recent call last)'))) };
+  for (const rule of RULES) {
+    const correction = await rule(failure);
+    if (correction !== null) return correction;
+  }
+  return null;
+}

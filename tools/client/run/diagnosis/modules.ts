@@ -1,0 +1,88 @@
+/** Explains a module that Python has missed. A package with the name of the user's own module would be a stranger's code. */
+import { existsSync } from 'node:fs';
+import { delimiter, dirname, join, posix, relative, resolve } from 'node:path';
+import { firstEntries } from '../../tasks/input-advice.js';
+import { SYNKTI_MODULE_TEXT } from '../../tasks/missing-module.js';
+import type { Correction } from '../correction.js';
+import { textsAt } from '../own-package.js';
+import { adviseOnModule } from '../package-advice.js';
+import { outerFolders } from '../surroundings.js';
+import { couldUseActive, type Failure, lastMatch, type Rule, takesPackages, USE_ACTIVE } from './failure.js';
+import { adviseOnPath } from './paths.js';
+
+const MAX_ENTRIES = 200;
+
+export const missingModule: Rule = async (failure) => {
+  const { project, wanted, tail } = failure;
+  const name = lastMatch(
+    tail,
+    /(?:ModuleNotFoundError[:(]|ImportError:|python[\d.]*:) ?"?No module named '?(\w[\w.]{0,99})|Missing optional dependency '(\w+)|`Import (\w+)` failed/g,
+  );
+  if (name === undefined) return null;
+  const [top = name] = name.split('.');
+  if (top === 'synkti') return { cause: SYNKTI_MODULE_TEXT, changes: null };
+  const own = ownModule(failure, name);
+  if (own !== null) return own;
+  if (!takesPackages(failure)) {
+    return {
+      cause: `The task lacks the module ${name}. Add its package to your ${wanted.hasSetup ? 'setup' : 'image'}.`,
+      changes: null,
+    };
+  }
+  if (name === top) return adviseOnModule(project, wanted, top);
+  const cause = `The task has ${top}, but not ${name}, so it may have another version than you.`;
+  return { cause, changes: couldUseActive(failure) ? USE_ACTIVE : null };
+};
+
+/** Returns the file or the folder of a module in one folder of the search path. */
+function moduleIn(folder: string, name: string): string | undefined {
+  const path = join(folder, ...name.split('.'));
+  if (existsSync(`${path}.py`)) return `${path}.py`;
+  const hasCode = (at: string, depth: number): boolean =>
+    firstEntries(at, MAX_ENTRIES).some(
+      (entry) =>
+        entry.name.endsWith('.py') || (entry.isFolder && depth > 0 && hasCode(join(at, entry.name), depth - 1)),
+    );
+  return hasCode(path, 1) ? path : undefined;
+}
+
+function ownModule(failure: Failure, name: string): Correction | null {
+  const { project, wanted, env, task } = failure;
+  const { root, directory, selection } = project;
+  const current = join(root, directory);
+  const ofShell = (env.PYTHONPATH ?? '')
+    .split(delimiter)
+    .flatMap((path) => (path === '' ? [] : resolve(current, path)));
+  const around = [current, join(root, posix.dirname(wanted.script ?? '.')), root, ...outerFolders(project)];
+  const usual = around.flatMap((folder) => ['.', 'src', 'lib'].map((one) => join(folder, one)));
+  // Elsewhere, a file such as loggers/wandb.py often has the name of the package that it wraps.
+  const others = around.flatMap((folder) =>
+    firstEntries(folder, MAX_ENTRIES).flatMap((one) => (one.isFolder ? join(folder, one.name) : [])),
+  );
+  const added = project.search((_, text) => (/sys\.path\b|PYTHONPATH/.test(text) ? [text] : [])).join('\n');
+  const named = [...others, ...selection.folders.map((path) => join(root, path))].filter((folder) =>
+    ['"', "'", '/'].some((start) => added.includes(start + posix.basename(folder))),
+  );
+  const folder = [...ofShell, ...usual, ...named].find((one) => moduleIn(one, name) !== undefined);
+  const source = folder && moduleIn(folder, name);
+  if (folder === undefined || !source) return null;
+  const unsent = adviseOnPath(failure, source);
+  const [before] = textsAt(task.environment, 'PYTHONPATH');
+  const entry = relative(current, folder) || '.';
+  const onPath = before?.split(':').includes(entry)
+    ? null
+    : { env: [`PYTHONPATH=${[entry, before ?? []].flat().join(':')}`] };
+  if (unsent === null)
+    return { cause: `${name} is your own module, but its folder is not on the task's PYTHONPATH.`, changes: onPath };
+  // A package of the wider project has its file of dependencies beside it, or above its folder src.
+  const top = posix.basename(folder) === 'src' ? dirname(folder) : folder;
+  const isFound =
+    !ofShell.includes(folder) &&
+    (added !== '' ||
+      around.slice(0, 2).includes(folder) ||
+      ['pyproject.toml', 'setup.py'].some((file) => existsSync(join(top, file))));
+  return {
+    cause: `${name} is your own module. ${unsent.cause}`,
+    changes: unsent.changes && { ...unsent.changes, ...(!isFound && onPath) },
+  };
+}

@@ -1,0 +1,173 @@
+/** Explains a failure over a file: it compares the paths in the error with what the user's machine has, and what was sent. */
+import { existsSync, readdirSync, statSync } from 'node:fs';
+import { basename, dirname, isAbsolute, join, posix, relative, resolve } from 'node:path';
+import { ancestorsOf } from '../../../../core/tasks/continuation/edits.js';
+import { isLocalPath } from '../../../../core/tasks/queue/data/data-urls.js';
+import { BOUNDS } from '../../../../core/tasks/queue/fields.js';
+import { isAtOrBelow } from '../../../../core/tasks/queue/files/file-names.js';
+import { checkpointPathOf } from '../../../../core/tasks/queue/files/task-folders.js';
+import { selectData } from '../../tasks/data-files.js';
+import { missingInputFinder } from '../../tasks/ignored-inputs.js';
+import { groupFinder, LIKELY_INPUT } from '../../tasks/input-advice.js';
+import { pathIn } from '../../tasks/local-data.js';
+import { commandOf } from '../../tasks/run-layout.js';
+import type { Correction } from '../correction.js';
+import { hasPrivateName } from '../private-files.js';
+import { Project } from '../project.js';
+import { projectWith } from '../surroundings.js';
+import type { Failure, Rule } from './failure.js';
+
+const MISSING =
+  /no such file|not ?found|not exist|n't exist|non-existent|missing|cannot (open|find|create)|can't open|could ?n.t (find|open|read)|(unable|failed) to (open|find|load)|no rule to make|permission denied/i;
+const READ_ONLY = /permission denied|read-?only/i;
+/** The folder above the working folder: on a node, in a container, and in a sandbox. */
+const TASK_HOME = /^(.*?\/(running\/[\w-]+|tasks\/[\w-]+\.\d+\.[\w.-]+)|\/synkti|\/srv\/task)(?=\/|$)/;
+
+/** Returns what may be paths in the matching lines, as absolute paths of this machine, those of the last line first. */
+function pathsIn({ project, tail, wanted: { script = '' } }: Failure, kind: RegExp): string[] {
+  const { root, directory } = project;
+  const current = join(root, script.endsWith('.ipynb') ? posix.dirname(script) : directory);
+  const lines = tail
+    .split('\n')
+    .filter((line) => kind.test(line))
+    .reverse();
+  const words = lines.flatMap((line) => [
+    ...[...line.matchAll(/(?<!\w)['"‘`]([^'"’`]+)['"’`]/g)].map(([, quoted = '']) => quoted),
+    ...line
+      .split(/[\s:,()[\]'"]+/)
+      .filter((word) => /\/\w|\w\.\w/.test(word))
+      .map((word) => word.replace(/\.$/, '')),
+  ]);
+  return words.flatMap((word) => {
+    if (!isAbsolute(word)) return resolve(current, word);
+    if (!TASK_HOME.test(word)) return [];
+    const inHome = word.replace(TASK_HOME, '');
+    return /^\/work(\/|$)/.test(inHome)
+      ? resolve(root + inHome.slice('/work'.length))
+      : resolve(dirname(root) + inHome);
+  });
+}
+
+const placesOf = ({ task }: Failure): string[] => task.workdir?.dataLinks?.map(({ path }) => path) ?? [];
+
+/** Advice must never send a secret. */
+function isHarmlessData(source: string): boolean {
+  try {
+    return selectData(source).sensitive.length === 0;
+  } catch {
+    return false;
+  }
+}
+
+/** Returns the ignored folders and files that the code names, and that look like its data. The next run would miss them. */
+function likelyInputs(failure: Failure): string[] {
+  const { project, task } = failure;
+  const named = missingInputFinder(project.selection)(
+    [commandOf(task).join(' ')],
+    [checkpointPathOf(task) ?? []].flat(),
+    placesOf(failure),
+  );
+  return named.map(groupFinder(project.selection)).filter((path) => LIKELY_INPUT.test(path));
+}
+
+/** Returns the whole new list, or null if nothing can be added. */
+function withData({ project: { root }, data }: Failure, paths: readonly string[]): string[] | null {
+  const sources = [...new Set(paths.map((path) => resolve(root, path)))];
+  const added = sources.filter(
+    (one) => !sources.some((top) => top !== one && isAtOrBelow(one, top)) && isHarmlessData(one),
+  );
+  const others = data.filter((one) => !isLocalPath(one) || !added.some((top) => isAtOrBelow(resolve(one), top)));
+  return added.length === 0 ? null : [...others, ...added].slice(0, BOUNDS.data);
+}
+
+/** Says how the task gets an entry of this machine. Returns null if it has that entry. */
+export function adviseOnPath(failure: Failure, source: string): Correction | null {
+  const { project, task } = failure;
+  const path = relative(project.root, source) || '.';
+  const shown = relative(join(project.root, project.directory), source);
+  if (isAtOrBelow(path, '..')) {
+    const wider = projectWith(project, source);
+    const cause = `${shown} lies outside the folder that was sent.`;
+    if (wider === undefined)
+      return { cause: `${cause} Move it there, or link to it and name the link with --data.`, changes: null };
+    const inWider = { ...failure, project: new Project(wider, undefined, join(project.root, project.directory)) };
+    const data = adviseOnPath(inWider, source)?.changes?.data ?? withData(inWider, likelyInputs(inWider));
+    return { cause, changes: { project: wider, ...(data && { data }) } };
+  }
+  if (project.has(path) || placesOf(failure).some((place) => isAtOrBelow(path, place))) return null;
+  const { ignoredByGit, skipped, folders, emptyIgnored } = project.selection;
+  const omitted = [...ignoredByGit, ...skipped].find((one) => isAtOrBelow(path, one.replace(/\/$/, '')));
+  if (omitted === undefined && ['.', ...folders, ...emptyIgnored].includes(path)) return null;
+  if (omitted === undefined || hasPrivateName(path) || isAtOrBelow(path, checkpointPathOf(task) ?? '.')) {
+    return {
+      cause: `${shown} was not sent. To send it, add the line !/${path} to .synktiignore, and remove any line that excludes it there. Everyone who submits tasks can then read it.`,
+      changes: null,
+    };
+  }
+  const cause = `${shown} was not sent, because ${skipped.includes(omitted) ? 'it lies behind a link' : 'Git ignores it'}.`;
+  const first = [groupFinder(project.selection)(omitted), path].find((one) => isHarmlessData(join(project.root, one)));
+  const data = first && withData(failure, [first, ...likelyInputs(failure)]);
+  return data
+    ? { cause, changes: { data } }
+    : { cause: `${cause} To send it, add the line !/${omitted} to .synktiignore.`, changes: null };
+}
+
+export const missingPath: Rule = (failure) => {
+  const paths = pathsIn(failure, MISSING);
+  // A file that the program is to write exists nowhere yet, but its folder does. It cannot create one above its own.
+  const folders = paths.map((path) => dirname(path)).filter((path) => path !== '/');
+  for (const source of [...paths, ...folders].filter((path) => existsSync(path))) {
+    const correction = adviseOnPath(failure, source);
+    if (correction !== null) return correction;
+  }
+  return null;
+};
+
+/** A program that finds no files for its pattern fails later, with an error that names no path. */
+export const unsentInput: Rule = (failure) => {
+  const inputs =
+    /empty|no (objects|files|data|images)|out of range|at least one|\b0 (sample|file|image)|num_samples=0/i.test(
+      failure.tail,
+    ) || MISSING.test(failure.tail)
+      ? likelyInputs(failure)
+      : [];
+  const data = withData(failure, inputs);
+  return (
+    data && {
+      cause: `The program may need ${inputs[0]}, which was not sent, because Git ignores it.`,
+      changes: { data },
+    }
+  );
+};
+
+export const readOnlyData: Rule = (failure) => {
+  const {
+    project: { root },
+    data,
+    tail,
+  } = failure;
+  const changed = /"([^"\n]*)" of the data .* was changed/.exec(tail)?.[1];
+  for (const place of placesOf(failure)) {
+    const top = join(root, place);
+    const named =
+      changed === undefined ? pathsIn(failure, READ_ONLY) : [join(top, changed), join(dirname(top), changed)];
+    const source = named.find((path) => isAtOrBelow(path, top) && existsSync(path) && statSync(path).isFile());
+    if (source === undefined) continue;
+    // The folder of the file probably has other results too, so all of it stays behind.
+    const inner = relative(top, source);
+    const written = ancestorsOf(inner).at(-1) ?? inner;
+    const inputs = source === top ? [] : [...ancestorsOf(written), written].flatMap((path) => besides(join(top, path)));
+    const rest = [...data.filter((one) => !isLocalPath(one) || pathIn(root, one) !== place), ...inputs];
+    const cause = `${relative(root, source)} is read-only, because tasks share it. The program can write it anew if it is not sent as data.`;
+    // The rules of the data's own folder would not apply to its parts.
+    if (rest.length <= BOUNDS.data && !existsSync(join(top, '.synktiignore')))
+      return { cause, changes: { data: rest } };
+    return { cause: `${cause} Add the line /${inner} to ${place}/.synktiignore.`, changes: null };
+  }
+  return null;
+};
+
+const besides = (path: string): string[] =>
+  readdirSync(dirname(path))
+    .flatMap((name) => (name === basename(path) || name.startsWith('.') ? [] : join(dirname(path), name)))
+    .filter(isHarmlessData);

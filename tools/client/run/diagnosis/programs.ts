@@ -1,0 +1,97 @@
+/** Explains a failure for lack of a program, or of a package of R. */
+import { posix } from 'node:path';
+import { commandOf } from '../../tasks/run-layout.js';
+import type { Project } from '../project.js';
+import { couldUseActive, lastMatch, type Rule, takesPackages, USE_ACTIVE } from './failure.js';
+
+const sameNames = (names: string, prefix = ''): [string, string][] =>
+  names.split(' ').map((name) => [name, prefix + name]);
+
+/** The packages of well-known programs. The package with the name of any other program could be a stranger's. */
+const PACKAGES: ReadonlyMap<string, string> = new Map([
+  ...sameNames(
+    'accelerate dvc ipython jupyter jupytext kedro luigi marimo mlflow papermill poetry pytest snakemake uv',
+  ),
+  ...sameNames(
+    'cmake ffmpeg gfortran git gnuplot jq julia just make pandoc parallel quarto sox tesseract unzip wget',
+    'conda:',
+  ),
+  ...Object.entries({
+    torchrun: 'torch',
+    ffprobe: 'conda:ffmpeg',
+    dot: 'conda:graphviz',
+    java: 'conda:openjdk',
+    node: 'conda:nodejs',
+    gcc: 'conda:c-compiler',
+    cc: 'conda:c-compiler',
+    'g++': 'conda:cxx-compiler',
+  }),
+]);
+
+/** The messages of shells, and those of make, env, and Python, which can also be about a file. */
+const NOT_FOUND =
+  /(?:^|: )([\w.+-]+): (?:command )?not found$|^(?:make(?:\[\d+\])?|\S*env): ['‘]?([\w.+-]+)['’]?: No such file/gm;
+const NOT_STARTED = /_execute_child[\s\S]{0,400}?No such file or directory: (?:PosixPath\()?'([\w.+-]+)'/g;
+
+const PARTS_OF_R =
+  'base compiler datasets graphics grdevices grid methods parallel splines stats stats4 tcltk tools utils'.split(' ');
+const USED_IN_R =
+  /\b(?:library|require)\(\s*["']?([A-Za-z][A-Za-z\d.]+)["']?\s*(?!,\s*character)[,)]|\b([A-Za-z][A-Za-z\d.]+)::/g;
+
+/** Returns R, and the packages that the command's scripts load, as values of `--with`. */
+export function rPackages(project: Project, command: readonly string[]): string[] {
+  const scripts = project.search((path, text) =>
+    /\.(r|rmd|qmd)$/i.test(path) ? [{ path, text: text.replace(/#.*/g, '') }] : [],
+  );
+  const texts = new Set([command.join(' ')]);
+  // A command such as make can run any of the scripts.
+  const runsAll = !/^R(script)?$/.test(command[0] ?? '');
+  for (const caller of texts) {
+    for (const { path, text } of scripts) if (runsAll || caller.includes(posix.basename(path))) texts.add(text);
+  }
+  const names = [...texts].flatMap((text) =>
+    [...text.matchAll(USED_IN_R)].map(([, loaded, named]) => (loaded ?? named ?? '').toLowerCase()),
+  );
+  const others = names.filter((name) => !PARTS_OF_R.includes(name) && name !== ownRPackage(project));
+  return ['base', ...new Set(others)].map((name) => `conda:r-${name}`);
+}
+
+const ownRPackage = (project: Project): string | undefined =>
+  project.search((path, text) =>
+    path === 'DESCRIPTION' ? (/^Package: *(\S+)/m.exec(text)?.[1]?.toLowerCase() ?? []) : [],
+  )[0];
+
+export const missingProgram: Rule = (failure) => {
+  const { project, task, wanted, tail } = failure;
+  const command = commandOf(task);
+  const ofR = lastMatch(tail, /there is no package called ['‘]([\w.]+)['’]/g);
+  const name = ofR === undefined ? (lastMatch(tail, NOT_FOUND) ?? lastMatch(tail, NOT_STARTED)) : 'Rscript';
+  if (name === undefined) return null;
+  if (name === command[0] && project.has(project.fromRoot(name))) {
+    return {
+      cause: `${name} is a file of yours, which is not on the PATH.`,
+      changes: { command: [`./${name}`, ...command.slice(1)] },
+    };
+  }
+  if (ofR !== undefined && ofR.toLowerCase() === ownRPackage(project)) {
+    return { cause: `Your own package ${ofR} is not installed. Load it with pkgload::load_all().`, changes: null };
+  }
+  const lacks = `The task lacks ${ofR === undefined ? `the program ${name}` : `the R package ${ofR}`}`;
+  if (!takesPackages(failure))
+    return { cause: `${lacks}. Add it to your ${wanted.hasSetup ? 'setup' : 'image'}.`, changes: null };
+  if (couldUseActive(failure, name))
+    return { cause: `${lacks}. Your active environment has ${name}.`, changes: USE_ACTIVE };
+  const isR = /^R(script)?$/.test(name);
+  const needed = isR ? rPackages(project, [...command, `${ofR ?? 'base'}::`]) : [PACKAGES.get(name) ?? []].flat();
+  const all = [...new Set([...wanted.with, ...needed])];
+  if (all.length > wanted.with.length) {
+    return {
+      cause: `${lacks}.${isR ? ' An environment.yml can list R and its packages, and so can the command.' : ''}`,
+      changes: { with: all },
+    };
+  }
+  return {
+    cause: `${lacks}. Check its spelling, or name its package: --with NAME for PyPI, or --with conda:NAME for conda-forge.`,
+    changes: null,
+  };
+};

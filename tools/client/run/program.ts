@@ -1,0 +1,116 @@
+/** Decides how the words of `synkti run` start a program: with Python, with R, as a notebook, or as they are. */
+import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { basename, dirname, join, posix, relative, resolve, sep } from 'node:path';
+import { shellWord } from '../../../core/text/split-command.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { embeddedFile } from '../../embedded/files.js';
+import { Correctable } from './correction.js';
+import { textsAt } from './own-package.js';
+import type { Project } from './project.js';
+import { projectWith } from './surroundings.js';
+
+export interface Program {
+  readonly command: readonly string[];
+  /** The Python file or the notebook that the command runs, relative to the project's root. */
+  readonly script?: string | undefined;
+  /** The packages that the command needs to start, and its files for PYTHONPATH. */
+  readonly tools?: readonly string[];
+  readonly files?: Readonly<Record<string, string>>;
+}
+
+const NOTEBOOK_COMMAND = ['python', '-m', 'synkti_notebook'];
+
+/** Returns the command without the words that run a notebook. */
+export const asWritten = (words: readonly string[]): readonly string[] =>
+  NOTEBOOK_COMMAND.every((word, at) => words[at] === word) ? words.slice(NOTEBOOK_COMMAND.length) : words;
+
+/** @throws UserError */
+export function readProgram(project: Project, words: readonly string[], isImage: boolean): Program {
+  const [first = '', ...rest] = asWritten(words);
+  if (first === '' && !isImage) throw new UserError('Name a program, for example: synkti run train.py');
+  if (/\.(py|ipynb)$/.test(first)) {
+    const script = sentScript(project, first);
+    const word = project.fromDirectory(script).replace(/^-/, './-');
+    return first.endsWith('.py')
+      ? { command: ['python', word, ...rest], script }
+      : notebook(project, script, word, rest);
+  }
+  const isSent = (word: string): boolean => !posix.isAbsolute(word) && project.has(project.fromRoot(word));
+  // An image can have Rscript as its entry point.
+  if (!isImage && /\.(sh|[Rr])$/.test(first) && isSent(first)) {
+    if (!first.endsWith('.sh') && !startsItself(project, first)) return { command: ['Rscript', ...words] };
+    // A shell would look for the name only on PATH.
+    return { command: [first.includes('/') ? first : `./${first}`, ...rest] };
+  }
+  const operand = /^python[\d.]*$/.test(first) ? rest.find((word) => !/^-[^cm]/.test(word)) : undefined;
+  return {
+    command: words,
+    script: operand?.endsWith('.py') && isSent(operand) ? project.fromRoot(operand) : undefined,
+  };
+}
+
+/** A node can start each sent file by its path, so the first line of `./fit.R` counts even without the executable bit. */
+function startsItself(project: Project, word: string): boolean {
+  const source = join(project.root, project.fromRoot(word));
+  const mayStart = word.includes('/') || (statSync(source).mode & 0o100) !== 0;
+  return mayStart && /^#![^\r\n]*\n/.test(readFileSync(source, 'latin1'));
+}
+
+/** @throws UserError */
+function sentScript(project: Project, word: string): string {
+  const current = join(project.root, project.directory);
+  const source = resolve(current, word);
+  if (!existsSync(source)) throw new UserError(`${word} does not exist in ${current}.`);
+  const script = relative(project.root, join(realpathSync(dirname(source)), basename(source))).replaceAll(sep, '/');
+  if (project.has(script)) return script;
+  if (!script.startsWith('../') && !project.selection.skipped.includes(script)) {
+    const file = project.fromDirectory('.synktiignore');
+    throw new UserError(
+      `${word} is ignored, so it would not be sent.\nAdd the line !/${script.replace(/\/.*/, '/')} to ${file}.`,
+    );
+  }
+  const cause = `${word} lies outside ${project.root}, and only that folder is sent.`;
+  const wider = projectWith(project, realpathSync(source));
+  if (wider !== undefined) throw new Correctable({ cause, changes: { project: wider } });
+  throw new UserError(`${cause}\nRun it from the folder of its project.`);
+}
+
+/** @throws UserError */
+function notebook(project: Project, script: string, word: string, args: readonly string[]): Program {
+  if (args.length > 0) {
+    throw new UserError(
+      `A notebook takes no arguments, but it got ${args.map(shellWord).join(' ')}.\nA flag for Synkti goes before the notebook. To pass a value, use --env or --each, and read it from os.environ.`,
+    );
+  }
+  const text = project.read(script);
+  let language: string | undefined;
+  try {
+    [language] = textsAt(JSON.parse(text), 'metadata.kernelspec.language');
+  } catch (error) {
+    throw new UserError(`${word} is not valid JSON. Check it for a merge conflict, or save it again in Jupyter.`, {
+      cause: error,
+    });
+  }
+  return {
+    command: [...NOTEBOOK_COMMAND, word],
+    script,
+    tools: ['nbclient', language === 'R' ? 'conda:r-irkernel' : 'ipykernel'],
+    files: { 'synkti_notebook.py': embeddedFile('run-notebook.py') },
+  };
+}
+
+/** Returns a text that is equal for two commands if they run the same script, whatever its arguments are. */
+export function scriptIdentity(words: readonly string[], directory: string): string {
+  const command = asWritten(words);
+  const file = command.findIndex((word) => /^[^\s=]+\.(py|ipynb|sh|[Rr])$/.test(word));
+  const module = /^(python[\d.]*|torchrun)$/.test(command[0] ?? '') ? command.indexOf('-m') : -1;
+  // The file after a module can be its configuration, or the script that it launches.
+  const parts = [
+    ...(module > 0 && (file < 0 || module < file) ? [directory, command[module + 1]] : []),
+    ...(file < 0 ? [] : [posix.join(directory, command[file] ?? '')]),
+  ];
+  const firstFlag = command.findIndex((word) => word.startsWith('--'));
+  return JSON.stringify(
+    parts.length > 0 ? parts : [directory, ...(firstFlag < 0 ? command : command.slice(0, firstFlag))],
+  );
+}

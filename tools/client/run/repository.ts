@@ -1,0 +1,216 @@
+/**
+ * Builds the repository of `--git`. It copies no file of the user's `.git`, so it has neither their settings nor hooks. It has
+ * the current commit and its trees, which the commit's ID depends on, and contents only for the files that are sent.
+ */
+import { spawnSync } from 'node:child_process';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { BOUNDS } from '../../../core/tasks/queue/fields.js';
+import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
+import { several, showBytes } from '../../../core/text/format.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { Correctable } from './correction.js';
+import { hasPrivateContent, MAX_KEY_BYTES } from './private-files.js';
+import { containsHome, type Project } from './project.js';
+
+export interface Repository {
+  readonly commit: string;
+  /** By their paths in `.git`. */
+  readonly files: Readonly<Record<string, string | Buffer>>;
+  readonly notes: readonly string[];
+}
+
+/** A line of a tree or of the index. */
+interface Entry {
+  readonly mode: string;
+  readonly id: string;
+  readonly path: string;
+}
+
+/** A repository's settings can name programs for these, which Git would run. */
+const HARMLESS = ['--no-replace-objects', '-c', 'core.fsmonitor=false', '-c', 'core.hooksPath=/dev/null'];
+const TREE = '040000';
+
+class Git {
+  readonly #options: { readonly cwd: string; readonly env: NodeJS.ProcessEnv };
+
+  constructor(cwd: string, env: NodeJS.ProcessEnv = process.env) {
+    this.#options = { cwd, env };
+  }
+
+  /** @throws UserError */
+  run(command: string, input: string | Buffer = ''): Buffer {
+    const maxBuffer = BOUNDS.workdirBytes;
+    const { status, stdout, stderr, error } = spawnSync('git', [...HARMLESS, ...command.split(' ')], {
+      ...this.#options,
+      input,
+      maxBuffer,
+    });
+    if (status === 0) return stdout;
+    const reasons: Readonly<Record<string, string>> = {
+      ENOENT: 'Git is not installed',
+      ENOBUFS: `the committed files exceed ${showBytes(maxBuffer)}. Send the large ones with --data`,
+    };
+    const reason =
+      reasons[(error as NodeJS.ErrnoException | undefined)?.code ?? ''] ??
+      String(stderr)
+        .replace(/^fatal: /, '')
+        .trim();
+    throw new UserError(`Cannot use --git in ${this.#options.cwd}: ${reason}`);
+  }
+
+  list(command: string, separator = '\n', input = ''): string[] {
+    return String(this.run(command, input)).split(separator).slice(0, -1);
+  }
+
+  /** Returns an empty text if there is no answer. */
+  ask(command: string): string {
+    return String(spawnSync('git', [...HARMLESS, ...command.split(' ')], this.#options).stdout).trim();
+  }
+
+  entries(command: string): Entry[] {
+    return this.list(command, '\0').flatMap((line) => {
+      // During a merge, stage 2 has the user's own side.
+      const [, mode = '', id = '', path] = /^(\d+) (?:[a-z]{4,6} )?(\w+)(?: [02])?\t(.*)$/s.exec(line) ?? [];
+      return path === undefined ? [] : { mode, id, path };
+    });
+  }
+}
+
+const terminated = (texts: Iterable<string>, end = '\n'): string => [...texts].map((text) => text + end).join('');
+
+/** @param data the places of local data, whose files are too large to send twice. @throws UserError */
+export function buildRepository(project: Project, data: readonly string[]): Repository {
+  const git = new Git(project.root);
+  const top = realpathSync(git.list('rev-parse --show-toplevel')[0] ?? '');
+  if (top !== project.root) {
+    const cause = `--git needs the root of the repository, which is ${top}.`;
+    throw containsHome(top)
+      ? new UserError(`${cause} Your home folder is never sent, so leave out --git.`)
+      : new Correctable({ cause, changes: { project: top } });
+  }
+  const [commit, branch] = [git.ask('rev-parse --quiet --verify HEAD'), git.ask('symbolic-ref --quiet HEAD')];
+  if (commit === '') throw new UserError('--git needs a commit, but the repository has none. Commit your files first.');
+  const [tree, staged] = [git.entries('ls-tree -r -t -z HEAD'), git.entries('ls-files --stage -z')];
+  const committed = tree.filter(({ mode }) => mode !== TREE);
+  const all = [...committed, ...staged];
+  const isSent = ({ mode, path }: Entry): boolean =>
+    mode.startsWith('100') && project.has(path) && !data.some((one) => isAtOrBelow(path, one));
+  const secret = findPrivate(git, project, all.filter(isSent));
+  const omitted = new Set([...pathsOf(all.filter((one) => !isSent(one))), ...secret, ...findFiltered(git, all)]);
+  const hasContent = ({ path }: Entry): boolean => !omitted.has(path);
+  const tags = git.list('for-each-ref --points-at HEAD --format=%(objectname)%20%(refname) refs/tags');
+  const objects = [
+    commit,
+    git.ask('rev-parse HEAD^{tree}'),
+    ...tags.map((line) => line.replace(/ .*/, '')),
+    ...[...tree.filter(({ mode }) => mode === TREE), ...all.filter(hasContent)].map(({ id }) => id),
+  ];
+  const pack = git.run('pack-objects --stdout --quiet --window=0 --no-reuse-delta', terminated(new Set(objects)));
+  const hidden = committed.filter((one) => !hasContent(one));
+  const format = commit.length > 40 ? 'sha256' : 'sha1';
+  const files = {
+    ...storeObjects(pack, format, staged.filter(hasContent), hidden),
+    HEAD: `${branch === '' ? commit : `ref: ${branch}`}\n`,
+    // Git needs the folder `refs` even without a branch.
+    [branch || 'refs/.keep']: `${commit}\n`,
+    'packed-refs': terminated(tags),
+    shallow: `${commit}\n`,
+    config: settings(git, format),
+    'info/exclude': '.synkti-*\n',
+  };
+  const unsent = pathsOf(hidden).filter((path) => !secret.includes(path));
+  const notes = [
+    ...(secret.length === 0
+      ? []
+      : [`the repository lacks the committed version of ${several(secret)}, because that can hold credentials.`]),
+    ...(unsent.length === 0
+      ? []
+      : [`the task's Git has no contents for ${several(unsent)}, and shows no changes there.`]),
+  ];
+  return { commit, files, notes };
+}
+
+const pathsOf = (entries: readonly Entry[]): string[] => [...new Set(entries.map(({ path }) => path))];
+
+/** A user can have removed a key from a file since the commit. A version that is sent anyway needs no check. */
+function findPrivate(git: Git, { root }: Project, entries: readonly Entry[]): string[] {
+  const sizes = git
+    .list('cat-file --batch-check=%(objectsize)', '\n', terminated(entries.map(({ id }) => id)))
+    .map(Number);
+  const small = entries
+    .map((entry, at) => ({ ...entry, bytes: sizes[at] ?? 0 }))
+    .filter(({ bytes }) => bytes <= MAX_KEY_BYTES);
+  const contents = git.run('cat-file --batch', terminated(small.map(({ id }) => id)));
+  let end = -1;
+  return pathsOf(
+    small.filter(({ path, bytes }) => {
+      end = contents.indexOf('\n', end + 1) + 1 + bytes;
+      const content = contents.subarray(end - bytes, end);
+      return hasPrivateContent(path, content.toString('latin1')) && !content.equals(readFileSync(join(root, path)));
+    }),
+  );
+}
+
+/** A node lacks filters such as that of Git LFS, so it would take their files for changed. */
+function findFiltered(git: Git, entries: readonly Entry[]): string[] {
+  const paths = pathsOf(entries);
+  const answers = git.list('check-attr --stdin -z filter', '\0', terminated(paths, '\0'));
+  return paths.filter((_, at) => !/^(unspecified|unset)$/.test(answers[3 * at + 2] ?? ''));
+}
+
+/** @param hidden the entries without contents, which Git must never compare with the folder */
+function storeObjects(
+  pack: Buffer,
+  format: string,
+  shown: readonly Entry[],
+  hidden: readonly Entry[],
+): Record<string, Buffer> {
+  const folder = mkdtempSync(join(tmpdir(), 'synkti-git-'));
+  try {
+    // The user's variables and settings could lead Git to their own index, or to a format that other tools cannot read.
+    const git = new Git(folder, { PATH: process.env.PATH, GIT_CONFIG_NOSYSTEM: '1', GIT_DEFAULT_HASH: format });
+    git.run('init --quiet --template=');
+    git.run('index-pack --stdin', pack);
+    git.run(
+      'update-index -z --index-info',
+      terminated(
+        [...hidden, ...shown].map(({ mode, id, path }) => `${mode} ${id}\t${path}`),
+        '\0',
+      ),
+    );
+    // A staged file takes the place of a committed folder with its name.
+    const listed = new Set(git.list('ls-files -z', '\0'));
+    git.run(
+      'update-index -z --skip-worktree --stdin',
+      terminated(
+        pathsOf(hidden).filter((path) => listed.has(path)),
+        '\0',
+      ),
+    );
+    const stored = (path: string): string => join(folder, '.git', path);
+    const paths = ['index', ...readdirSync(stored('objects/pack')).map((name) => `objects/pack/${name}`)];
+    return Object.fromEntries(
+      paths.filter((path) => existsSync(stored(path))).map((path) => [path, readFileSync(stored(path))]),
+    );
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+/** Trackers such as MLflow record the address of the origin. A user name or a query in it can be a token. */
+function settings(git: Git, format: string): string {
+  const origin = git
+    .ask('config remote.origin.url')
+    .replace(/(?<=:\/\/)(?!git@[^@]*$).*@/, '')
+    .replace(/[?#].*/, '');
+  const lineEnds = git.ask('config core.autocrlf');
+  return terminated([
+    // A node makes each file executable.
+    `[core]\nrepositoryformatversion = ${format === 'sha1' ? 0 : 1}\nbare = false\nfilemode = false`,
+    ...(/^(true|input)$/.test(lineEnds) ? [`autocrlf = ${lineEnds}`] : []),
+    ...(format === 'sha1' ? [] : [`[extensions]\nobjectformat = ${format}`]),
+    ...(/^(https?:\/\/|(ssh:\/\/)?git@)[\w./:~-]+$/.test(origin) ? [`[remote "origin"]\nurl = ${origin}`] : []),
+  ]);
+}

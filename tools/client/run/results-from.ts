@@ -1,0 +1,113 @@
+/** Plans `--results-from`: finds where each task has written its results, and which results it had itself. */
+import { posix, relative, resolve } from 'node:path';
+import { specOf } from '../../../aws/tasks/end.js';
+import { BOUNDS } from '../../../core/tasks/queue/fields.js';
+import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
+import type { ResultLayer } from '../../../core/tasks/queue/files/result-layers.js';
+import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/files/task-folders.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { several } from '../../../core/text/format.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { wallMs } from '../../../core/time.js';
+import { findTasks, type TaskQueue } from '../tasks/named-tasks.js';
+import { commandOf } from '../tasks/run-layout.js';
+import { Correctable } from './correction.js';
+import { textsAt } from './own-package.js';
+import { scriptIdentity } from './program.js';
+import type { Project } from './project.js';
+
+export interface Layers {
+  readonly layers: readonly ResultLayer[];
+  readonly notes: readonly string[];
+}
+
+/** Each layer takes an entry of `data`, so a long chain leaves half of them to the user. */
+const MAX_LAYERS = BOUNDS.data / 2;
+
+/**
+ * The results of a task lack what it got from earlier steps. On the user's machine, step 3 would find the files of step 1
+ * too, so they become layers as well.
+ * @throws UserError
+ */
+export async function planLayers(
+  queue: TaskQueue,
+  ids: readonly string[],
+  project: Project,
+  command: readonly string[],
+): Promise<Layers> {
+  const named: TaskSpec[] = [];
+  for (const id of ids) named.push(await readProducer(queue, id));
+  const earlier = [...new Set(named.flatMap(({ workdir }) => workdir?.results?.map(({ id }) => id) ?? []))].filter(
+    (id) => !ids.includes(id),
+  );
+  const wanted = earlier.slice(Math.max(0, earlier.length + ids.length - MAX_LAYERS));
+  const { unknown } =
+    wanted.length === 0 ? { unknown: wanted } : await findTasks(queue, wanted, { ignoreUnknown: true });
+  const found = wanted.filter((id) => !unknown.includes(id));
+  const all: TaskSpec[] = [];
+  for (const id of found) all.push(await readProducer(queue, id));
+  const layers = [...all, ...named].map((spec) => layerOf(spec, project, command));
+  const lacking = earlier.filter((id) => !found.includes(id));
+  const stateless = named.filter(
+    (spec) => layers.some(({ id, isSameScript }) => id === spec.id && isSameScript) && lacksState(spec),
+  );
+  const notes = [
+    ...(found.length === 0
+      ? []
+      : [`the task also gets the results of the earlier steps: ${several(found, MAX_LAYERS)}.`]),
+    ...(lacking.length === 0
+      ? []
+      : [
+          `the task does not get the results of ${several(lacking)}, which have expired, or lie more than ${MAX_LAYERS} steps back.`,
+        ]),
+    ...stateless.map(
+      ({ id }) => `the checkpoint of ${id} lies outside its output folder, so this task does not start from it.`,
+    ),
+  ];
+  return { layers, notes };
+}
+
+function lacksState(spec: TaskSpec): boolean {
+  const [checkpoint, output = '.'] = [checkpointPathOf(spec), outputPathOf(spec)];
+  return checkpoint !== undefined && spec.suspend !== true && output !== '.' && !isAtOrBelow(checkpoint, output);
+}
+
+/** @throws UserError */
+async function readProducer(queue: TaskQueue, id: string, attemptsLeft = 3): Promise<TaskSpec> {
+  const { tasks, snapshot } = await findTasks(queue, [id]);
+  const [view] = tasks;
+  if (view?.id !== id) {
+    throw new UserError(
+      `"${id}" is an array, whose tasks can have results at the same paths.\nName one of them, such as ${view?.id}. To read all of them, use the data task:${id}.`,
+    );
+  }
+  const spec = await specOf(queue.store, view);
+  // A retry runs the files of the first submission.
+  const { submittedMs } = snapshot.tasks.find((run) => run.id === id) ?? view;
+  if (spec !== null) return { ...spec, id, submittedMs: wallMs(submittedMs) };
+  // A node has archived the task since the reading. The next one finds its record.
+  if (attemptsLeft > 0) return readProducer(queue, id, attemptsLeft - 1);
+  throw new Error(`Cannot read the task ${id}. To see it: synkti tasks show ${id}`);
+}
+
+/** @throws UserError */
+function layerOf(spec: TaskSpec, project: Project, command: readonly string[]): ResultLayer {
+  const { id, submittedMs } = spec;
+  const [[current = project.root], [directory = '.']] = [
+    textsAt(spec, 'runSettings.root'),
+    textsAt(spec, 'runSettings.directory'),
+  ];
+  const root = resolve(current, posix.relative(`/${directory}`, '/'));
+  if (root !== project.root && isAtOrBelow(project.root, root)) {
+    throw new Correctable({
+      cause: `The results of ${id} belong to ${root}, but only a part of that folder is sent.`,
+      changes: { project: root },
+    });
+  }
+  // Any other root is a copy of the project, such as that of a colleague.
+  const prefix = isAtOrBelow(root, project.root) ? relative(project.root, root) : '';
+  const path = posix.join(prefix, outputPathOf(spec) ?? '.');
+  const isSameScript =
+    scriptIdentity(commandOf(spec), posix.join(prefix, directory)) === scriptIdentity(command, project.directory);
+  return { id, ...(path !== '.' && { path }), modifiedMs: submittedMs, isSameScript };
+}
