@@ -61,8 +61,11 @@ it('extends an array after a checkout, but not with other data, and retries with
   expect((await lab.get('sweep')).files).toEqual({ '0/a': 'first', '1/a': 'first' });
 });
 
-it('fails a task that writes to its data without a user of its own, and gives the next one the submitted version', async () => {
-  lab.write({ 'run.sh': 'cat data/a > out/a; [ $SYNKTI_TASK_ID = reader ] || echo more >> data/a', 'data/a': 'first' });
+it('fails a task that writes to the shared data without a user of its own, and gives the next one the submitted version', async () => {
+  lab.write({
+    'run.sh': 'cat data/a > out/a; [ $SYNKTI_TASK_ID = reader ] || echo more >> $SYNKTI_DATA_DIR/0/a',
+    'data/a': 'first',
+  });
   await submit('writer', ...DATA);
   expect(await stateOf('writer')).toBe('failed');
   expect((await lab.synkti('tasks', 'show', 'writer')).said).toContain('of the data ./data was changed');

@@ -53,8 +53,8 @@ export class WorkFolder {
   readonly #signal: AbortSignal;
   readonly #keeper: FileKeeper;
   #providedOutput: ProvidedFiles = new Map();
-  /** The raw paths of the files that have the user's times. */
-  #dated: ReadonlySet<string> = new Set();
+  /** The times of the user's files. */
+  #times: Times = new Map();
   /** The times in place of those that lie in the future. */
   #corrected: Times = new Map();
   #origin: CheckpointOrigin | null = null;
@@ -95,7 +95,7 @@ export class WorkFolder {
     this.#corrected = correctFuture(given, nowUs);
     const times = new Map([...given, ...this.#corrected]);
     await setTimes(workFolder, new Map([...times, ...folderTimes(times)]));
-    this.#dated = new Set([...times.keys()].map(toRaw));
+    this.#times = times;
     if (outputFolder !== workFolder) this.#providedOutput = await readProvidedFiles(outputFolder, workFolder);
     return variables;
   }
@@ -122,7 +122,7 @@ export class WorkFolder {
     const overlay = path === '.' ? this.#describeOverlay(origin?.manifest.details.overlay, visible) : null;
     this.#baseline = await Baseline.read(workFolder, {
       overlay: overlay ?? undefined,
-      dated: this.#dated,
+      dated: new Set([...this.#times.keys()].map(toRaw)),
       ignores: this.#ignores,
     });
     [this.#origin, this.#overlay] = [origin, overlay];
@@ -268,7 +268,9 @@ export class WorkFolder {
    */
   #describeOverlay(earlier: Overlay | undefined, visible: TaskFolders): Omit<Overlay, 'deleted'> {
     const source = this.#options.spec.workdir?.sha256 ?? null;
-    const nowUs = (Math.floor(Date.now() / SECOND_MS) - 1) * 1_000_000;
+    const secondUs = (Math.floor(Date.now() / SECOND_MS) - 1) * 1_000_000;
+    // The setup has run after the user's last edit.
+    const nowUs = [...this.#times.values()].reduce((last, us) => Math.max(last, us + 1), secondUs);
     const corrected = [...this.#corrected]
       .slice(0, MAX_STORED_TIMES)
       .map(([path, modifiedUs]) => ({ path: toRaw(path), modifiedUs }));

@@ -12,7 +12,7 @@ import { createUploader } from '../../../../agent/tasks/bucket/upload.js';
 import { Execution } from '../../../../agent/tasks/execution/execution.js';
 import { createFolderCache, type FolderCache } from '../../../../agent/tasks/inputs/folder-cache.js';
 import { createTaskImages } from '../../../../agent/tasks/inputs/images.js';
-import { fillWithWorkdir } from '../../../../agent/tasks/inputs/workdir.js';
+import { prepareWorkdir } from '../../../../agent/tasks/inputs/workdir.js';
 import { createTaskUsers } from '../../../../agent/tasks/program/task-users.js';
 import { zip } from '../../../../aws/zip.js';
 import { workdirKey } from '../../../../core/tasks/queue/keys.js';
@@ -185,10 +185,13 @@ describe('execution', () => {
       downloadFile: async (...[, , , path]: Parameters<Downloader['downloadFile']>) =>
         writeFileSync(path, zip([{ path: 'a', bytes: Buffer.from('a') }])),
     };
-    const fill = fillWithWorkdir({ workdir, downloader, users, environment: {} });
     const [folder, scratch] = [newRoot(), newRoot()];
     const { signal } = new AbortController();
-    await expect(fill({ folder, scratch, signal, freeUpSpace: async () => {} })).rejects.toThrow('CAP_CHOWN');
+    const acquire: Parameters<typeof prepareWorkdir>[1] = (_, fill) =>
+      fill({ folder, scratch, signal, freeUpSpace: async () => {} }).then(() => folder);
+    await expect(prepareWorkdir({ workdir, downloader, users, environment: {} }, acquire, scratch)).rejects.toThrow(
+      'CAP_CHOWN',
+    );
     vi.unstubAllEnvs();
     expect(await Promise.race([users.acquire(), 'no free user'])).toBe(70_002);
     for (const path of [folder, scratch]) rmSync(path, { recursive: true });

@@ -304,7 +304,8 @@ describe('data in the working folder', () => {
     expect(list({ workdir: data }).tasks[0]?.workdir).not.toHaveProperty('dataLinks');
   });
 
-  it.each([{ output: 'data/out' }, { checkpoint: 'data' }])('cannot overlap %j', (line) => {
-    expect(() => list({ workdir: root, ...line })).toThrow('is read-only, so it cannot overlap');
+  it('can overlap the output on new nodes, but never the checkpoint', () => {
+    expect(list({ workdir: root, output: 'data/out' }).tasks[0]?.requires).toContain('writableData');
+    expect(() => list({ workdir: root, checkpoint: 'data' })).toThrow('cannot overlap the checkpoint');
   });
 });

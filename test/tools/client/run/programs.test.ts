@@ -1,0 +1,100 @@
+import { chmodSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { readOnlyFiles } from '../../../../core/tasks/queue/data/writable-data.js';
+import { statePathOf } from '../../../../core/tasks/queue/files/result-layers.js';
+import type { Lease } from '../../../../core/tasks/queue/task.js';
+import { diagnose } from '../../../../tools/client/run/diagnosis/diagnose.js';
+import { planRun } from '../../../../tools/client/run/plan.js';
+import { readProgram, scriptIdentity } from '../../../../tools/client/run/program.js';
+import { Project } from '../../../../tools/client/run/project.js';
+
+function folderWith(files: Record<string, string>): string {
+  const folder = realpathSync(mkdtempSync(join(tmpdir(), 'synkti-program-')));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  for (const [path, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(folder, path)), { recursive: true });
+    writeFileSync(join(folder, path), text.replace('ROOT', folder));
+  }
+  return folder;
+}
+
+it.each([
+  ['a.R x', 'Rscript a.R x'],
+  ['./a.R', 'Rscript ./a.R'],
+  ['own.R', './own.R'],
+  ['n.ipynb', 'python -m synkti_notebook n.ipynb'],
+  ['python -m synkti_notebook n.ipynb', 'python -m synkti_notebook n.ipynb'],
+  ['../top.py', 'python ../top.py'],
+])('starts %s as %s', (words, command) => {
+  const root = folderWith({ 's/a.R': '', 's/own.R': '#!/usr/bin/env r\n', 's/n.ipynb': '\ufeff{}', 'top.py': '' });
+  chmodSync(join(root, 's/own.R'), 0o755);
+  expect(readProgram(new Project(root, undefined, join(root, 's')), words.split(' '), false).command.join(' ')).toBe(
+    command,
+  );
+});
+
+it.each([
+  ['n.ipynb --local', {}, 'takes no arguments'],
+  ['n.ipynb', {}, 'not valid JSON'],
+  ['../top.py', {}, /Use project="/],
+  ['true', { git: true }, 'Cannot use --git'],
+  ['true', { image: 'busybox', with: 'six' }, '--with does not apply to an image'],
+  ['true', { extra: 'a,b' }, '"extra" must be one name'],
+])('refuses %s with %j', async (words, fields, text) => {
+  const folder = join(folderWith({ 's/n.ipynb': '<<<<', 'top.py': '' }), 's');
+  await expect(planRun({ folder, command: words.split(' '), fields })).rejects.toThrow(text);
+});
+
+it.each([
+  ['python a.py --epochs 1', 'torchrun --nproc 2 ./a.py -m x', true],
+  ['python -m fit 1', 'python3 -m fit 2', true],
+  ['fit --epochs 1', 'fit --epochs 2', true],
+  ['python -m fit conf.py', 'python -m test conf.py', false],
+  ['make fit', 'make test', false],
+])('compares the scripts of %s and %s', (a, b, isSame) => {
+  expect(scriptIdentity(a.split(' '), '.') === scriptIdentity(b.split(' '), '.')).toBe(isSame);
+});
+
+it('tells saved state from other results', () => {
+  const keyed = `synkti-${'a'.repeat(32)}-files-2/w`;
+  expect([`c/${keyed}`, '.synkti-checkpoint/x', 'synkti-statement'].map(statePathOf)).toEqual([keyed, 'x', null]);
+});
+
+it('copies the smallest files first, and counts a block for each', () => {
+  const files = [5_000, 0, 1].map((bytes) => ({ path: `${bytes}`, bytes }));
+  expect([8_191, 8_192, 13_192].map((limit) => readOnlyFiles(files, limit).map(({ bytes }) => bytes))).toEqual([
+    [1, 5_000],
+    [5_000],
+    [],
+  ]);
+});
+
+it('names a file that has the absolute path of the project', async () => {
+  const folder = folderWith({ 'meta.txt': 'file://ROOT/runs', 'other.txt': 'ROOT-2', 'a.log': 'ROOT' });
+  expect([...(await planRun({ folder, command: ['true'] })).submission.notes].join()).toContain(
+    'appears in meta.txt. ',
+  );
+});
+
+it.each([
+  ['sh: 1: ffmpeg: not found', {}, { with: ['conda:ffmpeg'] }],
+  ['make: pytest: No such file or directory', {}, { with: ['pytest'] }],
+  ['Rscript: command not found', {}, { with: ['conda:r-base', 'conda:r-mass', 'conda:r-zoo'] }],
+  ['tool: command not found', {}, { command: ['./tool', 'x'] }],
+  ['pyhton: command not found', {}, null],
+  ['sh: 1: ffmpeg: not found', { setup: 'true' }, null],
+  ["KeyError: 'API_TOKEN'", {}, null],
+  ['the node ran out of memory, and the kernel ended the task', {}, { memory: '8GiB' }],
+  [
+    "PermissionError: [Errno 13] Permission denied: '/var/lib/synkti/running/a/work/../out'",
+    {},
+    { project: expect.any(String) },
+  ],
+])('answers %s with %j', async (tail, fields, changes) => {
+  const folder = join(folderWith({ 's/tool': '', 's/a.R': 'library("MASS"); zoo::x; stats::lm # library(old)' }), 's');
+  const plan = await planRun({ folder, command: ['tool', 'x'], fields });
+  const found = await diagnose({ ...plan, env: { API_TOKEN: '1' } }, { state: 'failed', tail: `${tail}\n` } as Lease);
+  expect(found?.changes).toEqual(changes);
+});
