@@ -6,6 +6,8 @@ const TIMINGS = {
   pollMs: [30_000, 3_000],
   /** The wait after a poll that found nothing to claim. It doubles each time, up to `pollMs` per list request. */
   minPollMs: [4_000, 200],
+  /** The first wait for a program's next call: see follow-up.ts. */
+  followUpMs: [300, 80],
   /** The wait before the first poll. The worker must know its peers by then, or all nodes claim the same tasks. */
   startupDelayMs: [2_000, 500],
   /** How long a poll's result is used. A worker with candidates then polls again, in case a more urgent task came. */

@@ -145,6 +145,7 @@ const emptyQueueView = (nowMs: MonoMs): QueueView => ({
   claimsAtPollStart: 0,
   claimsLostAtPollEnd: 0,
   emptyPolls: 0,
+  followUp: null,
   nextOrphanScanMs: nowMs,
 });
 

@@ -31,3 +31,6 @@ export function unsavedOutputOf(spec: Pick<TaskSpec, 'checkpoint' | 'output' | '
 /** Returns the path in the working folder, or undefined if the task keeps no output. */
 export const outputPathOf = (spec: Pick<TaskSpec, 'output' | 'requires'>): string | undefined =>
   pathOf(spec.output, spec);
+
+/** The output folder of the tasks of Python's Executor. */
+export const CALL_OUTCOMES = '.synkti-outcomes';

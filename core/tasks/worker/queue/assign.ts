@@ -11,6 +11,7 @@ import type { OpenEntry } from '../../queue/keys.js';
 import { taskKey } from '../../queue/task.js';
 import { freeResources } from '../resources.js';
 import type { WorkerState } from '../state.js';
+import { followUpsIn } from './follow-up.js';
 import { claimStatus, isForOtherNodes } from './observed.js';
 import type { ClaimCandidate } from './queue-state.js';
 import { assignedNode, rankingNodes, rankOf } from './ranking.js';
@@ -60,8 +61,11 @@ export function assignTasks(state: WorkerState, pollMs: MonoMs): number {
   const stolen = state.role.hasMixedSizes
     ? firstForThisNode(state, foreign).map((entry) => ({ entry, expiresMs, isStarving: false }))
     : selectTasksToSteal(state, foreign, ownNext?.entry.priority ?? null, pollMs);
-  queue.candidates = [...stolen, ...ownCandidates].sort((a, b) => (a.entry.key < b.entry.key ? -1 : 1));
   const spareSlots = state.role.hasMixedSizes ? 0 : Math.max(0, freeResources(state).slots - own.length);
+  const expected = followUpsIn(state, foreign, spareSlots)
+    .filter((entry) => !stolen.some((one) => one.entry === entry))
+    .map((entry) => ({ entry, expiresMs: after(state.nowMs, timings.stealWindowMs), isStarving: false }));
+  queue.candidates = [...stolen, ...expected, ...ownCandidates].sort((a, b) => (a.entry.key < b.entry.key ? -1 : 1));
   queue.possiblyReleased = foreign.slice(0, spareSlots).map(({ entry }) => entry);
   return newestUnclaimedAt(state, assigned);
 }

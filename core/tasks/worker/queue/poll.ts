@@ -25,6 +25,7 @@ import { log, scheduleIfFuture } from '../step.js';
 import { orphanGraceMs, retryDelayMs, S3_CLOCK_RESOLUTION_MS } from '../timings.js';
 import { assignTasks } from './assign.js';
 import { archiveDuplicates } from './duplicates.js';
+import { nextFollowUpPollMs } from './follow-up.js';
 import { claimStatus, leaseAgeMs, withoutDuplicates } from './observed.js';
 import {
   allowPartialPolls,
@@ -366,6 +367,8 @@ function scheduleNextPoll(state: WorkerState, poll: QueuePoll): void {
     queue.nextPollMs = after(state.nowMs, timings.maxQueueAgeMs);
     return;
   }
+  queue.nextPollMs = nextFollowUpPollMs(state);
+  if (queue.nextPollMs !== NEVER) return;
   // New tasks in the lines of other nodes may have to be stolen soon.
   if (queue.waiting.size > 0 && queue.lastArrivalMs === state.nowMs) queue.emptyPolls = 0;
   const backoffMs = timings.minPollMs * 2 ** Math.min(queue.emptyPolls, 20);

@@ -68,6 +68,8 @@ export interface QueueView {
   claimsLostAtPollEnd: number;
   /** How many polls in a row found no candidates. The poll interval grows with this number. */
   emptyPolls: number;
+  /** The array whose next member may come at any moment: see follow-up.ts. */
+  followUp: { readonly array: string; readonly sinceMs: MonoMs } | null;
   /** When the next scan for orphaned leases is due. */
   nextOrphanScanMs: MonoMs;
 }

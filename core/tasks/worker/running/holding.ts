@@ -31,6 +31,7 @@ import { reconcileIncomingHandoff } from '../drain/receive.js';
 import { announceTask } from '../publish.js';
 import { archiveTask } from '../queue/archive.js';
 import { handleClaimLost, handleClaimWon, reconcileOpenCheck } from '../queue/claim.js';
+import { expectFollowUp } from '../queue/follow-up.js';
 import { recordObservedLease } from '../queue/observed.js';
 import type { WorkerState } from '../state.js';
 import { emit, executionId, log, scheduleIfFuture } from '../step.js';
@@ -253,5 +254,6 @@ function removeReleasedTask(state: WorkerState, task: OwnedTask, lease: Lease): 
   if (exit !== null && (exit.hasLongLog || (!isTailKept && exit.tail !== ''))) {
     emit(state, { type: 'save-task-log', ...executionId(task), key: logKey(task.spec, task.fencingToken) });
   }
+  if (lease.state === 'done') expectFollowUp(state, task.spec);
   removeTask(state, task);
 }
