@@ -58,6 +58,13 @@ def task_fields(options: Mapping[str, Any]) -> dict[str, Any]:
     if "data" in fields:
         entries = [fields["data"]] if isinstance(fields["data"], (str, os.PathLike)) else fields["data"]
         fields["data"] = [one if re.match("[a-z][a-z0-9]+:", str(one)) else os.path.abspath(one) for one in entries]
+    if isinstance(fields.get("each"), Mapping):
+        # A boolean is spelled as it is in a command.
+        each = json.loads(json.dumps(fields["each"], default=_plain))
+        fields["each"] = {
+            name: [str(one) if isinstance(one, bool) else one for one in values] if isinstance(values, list) else values
+            for name, values in each.items()
+        }
     if "project" in fields:
         fields["project"] = os.path.abspath(fields["project"])
     if "resultsFrom" in fields:

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import copy
+import threading
 from collections.abc import Callable
-from concurrent.futures import Future
+from concurrent.futures import CancelledError, Future
 from typing import TYPE_CHECKING, Any
 
 from joblib.parallel import ParallelBackendBase, register_parallel_backend
@@ -49,9 +51,13 @@ class SynktiBackend(ParallelBackendBase):  # type: ignore[misc]
             parallel.pre_dispatch = _PRE_DISPATCH
         return self.effective_n_jobs(n_jobs)
 
-    def submit(self, func: Callable[[], Any], callback: Callable[[Future[Any]], Any]) -> Future[Any]:
+    def submit(self, func: Any, callback: Callable[[Future[Any]], Any]) -> Future[Any]:
         try:
-            future = self._executor(self._n_jobs).submit(func)
+            executor = self._executor(self._n_jobs)
+            if len(func) > 1 and executor._separates_items():
+                future = _joined([executor.submit(_with_only(func, item)) for item in func.items])
+            else:
+                future = executor.submit(func)
         except Exception as error:
             # joblib also submits from callbacks, in which an exception would be lost, and the program would wait for good.
             future = Future()
@@ -70,6 +76,32 @@ class SynktiBackend(ParallelBackendBase):  # type: ignore[misc]
 
         while self._executors:
             self._executors.popitem()[1]._end(Phase.LEAVING)
+
+
+def _with_only(batch: Any, item: Any) -> Any:
+    single = copy.copy(batch)
+    single.items = [item]
+    return single
+
+
+def _joined(parts: list[Future[Any]]) -> Future[Any]:
+    """Returns a future with the results of all parts in one list, or with the first exception."""
+    whole: Future[Any] = Future()
+    pending, lock = set(parts), threading.Lock()
+
+    def on_done(part: Future[Any]) -> None:
+        error = CancelledError() if part.cancelled() else part.exception()
+        with lock:
+            is_last = part in pending and (error is not None or len(pending) == 1)
+            pending.difference_update(parts if is_last else [part])
+        if is_last and error is not None:
+            whole.set_exception(error)
+        elif is_last:
+            whole.set_result([value for one in parts for value in one.result()])
+
+    for part in parts:
+        part.add_done_callback(on_done)
+    return whole
 
 
 register_parallel_backend("synkti", SynktiBackend)

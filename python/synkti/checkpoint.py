@@ -6,9 +6,13 @@ Outside a task, nothing is stored, so that a trial on your machine never seeds t
 from __future__ import annotations
 
 import contextlib
+import datetime
+import enum
+import hashlib
 import os
 import pickle
 import shutil
+import sys
 import tempfile
 import warnings
 from collections.abc import Callable, Iterator
@@ -18,59 +22,121 @@ from typing import IO, Any
 __all__ = ["load", "load_folder", "save", "save_folder"]
 
 # Checkpoints contain these names, so they never change.
-_STATE = "synkti-state.pickle"
-_FOLDER = "synkti-files-"
+_STATE = "state.pickle"
+_FOLDER = "files-"
 _DRAFT = ".synkti-draft-"
 
-# A call of an Executor gets cloudpickle's function here, because its classes have no module on the node.
+# A call of an Executor gets other functions here, because its classes have no module on the node, and its user reads no log.
 _dump: Callable[[Any, IO[bytes]], None] = pickle.dump
+_load: Callable[[IO[bytes]], Any] = pickle.load
+_forward_note: Callable[[str], None] | None = None
 _has_warned = False
+# These have the kinds of state that this process has used without a key.
+_loaded: set[str] = set()
+_saved: set[str] = set()
+_noted: set[str] = set()
 
 
-def load(default: Any = None) -> Any:
-    """Returns the value that the task saved last, or `default` if there is none."""
-    directory = _directory()
-    if directory is None or not (directory / _STATE).exists():
+def load(default: Any = None, *, key: object = None) -> Any:
+    """Returns the value that the task saved last with this key, or `default` if there is none.
+
+    Each key has its own state. A key is a text, a number, a path, a date, or a tuple, list, or dict of those.
+    """
+    directory, name = _directory(), _name(_STATE, key)
+    path = directory / name if directory is not None and (directory / name).exists() else None
+    if key is None:
+        _note_second_load(_STATE, path, "load(default, key=fold) and save(value, key=fold)")
+    if path is None:
         return default
-    with (directory / _STATE).open("rb") as file:
-        return pickle.load(file)
+    with path.open("rb") as file:
+        return _load(file)
 
 
-def save(value: Any) -> None:
-    """Pickles the value as the task's state. If that fails, the previous state stays."""
-    directory = _directory()
+def save(value: Any, *, key: object = None) -> None:
+    """Pickles the value as the task's state for this key. If that fails, the previous state stays."""
+    directory, name = _directory(), _name(_STATE, key)
     if directory is None:
         _warn_once(stacklevel=3)
-        return
-    with _replacing(directory / _STATE) as file:
-        _dump(value, file)
-    _mark(directory)
+    else:
+        with _replacing(directory / name) as file:
+            _dump(value, file)
+        _mark(directory)
+    if key is None:
+        _saved.add(_STATE)
 
 
-def load_folder() -> Path | None:
-    """Returns the folder that `save_folder` completed last, or None. The next one deletes it."""
-    directory = _directory()
-    numbers = [] if directory is None else _numbers(directory)
-    return directory / f"{_FOLDER}{max(numbers)}" if directory and numbers else None
+def load_folder(*, key: object = None) -> Path | None:
+    """Returns the folder that `save_folder` completed last with this key, or None. The next one deletes it."""
+    directory, name = _directory(), _name(_FOLDER, key)
+    numbers = [] if directory is None else _numbers(directory, name)
+    path = directory / f"{name}{max(numbers)}" if directory and numbers else None
+    if key is None:
+        _note_second_load(_FOLDER, path, "load_folder(key=fold) and save_folder(key=fold)")
+    return path
 
 
 @contextlib.contextmanager
-def save_folder() -> Iterator[Path]:
-    """Yields an empty folder, which becomes the task's state if the block ends without an exception."""
-    directory = _directory()
+def save_folder(*, key: object = None) -> Iterator[Path]:
+    """Yields an empty folder, which becomes the task's state for this key if the block ends without an exception."""
+    directory, name = _directory(), _name(_FOLDER, key)
     if directory is None:
         _warn_once(stacklevel=4)
     draft = Path(tempfile.mkdtemp(prefix=_draft_prefix(), dir=directory))
     try:
         yield draft
         if directory is not None:
-            earlier = _numbers(directory)
-            draft.rename(directory / f"{_FOLDER}{max(earlier, default=0) + 1}")
+            earlier = _numbers(directory, name)
+            draft.rename(directory / f"{name}{max(earlier, default=0) + 1}")
             for number in earlier:
-                shutil.rmtree(directory / f"{_FOLDER}{number}")
+                shutil.rmtree(directory / f"{name}{number}")
             _mark(directory)
+        if key is None:
+            _saved.add(_FOLDER)
     finally:
         shutil.rmtree(draft, ignore_errors=True)
+
+
+def _name(kind: str, key: object) -> str:
+    if key is None:
+        return f"synkti-{kind}"
+    return f"synkti-{hashlib.sha256(_spelled(key).encode()).hexdigest()[:32]}-{kind}"
+
+
+def _spelled(key: Any) -> str:
+    """Returns a text that is the same in each process and each release. The `repr` of most objects is not."""
+    if key is None or type(key) in (bool, int, float, str, bytes):
+        return ascii(key)
+    if isinstance(key, enum.Enum):
+        return f"{type(key).__name__}({_spelled(key.name or key.value)})"
+    if isinstance(key, (datetime.date, datetime.time)):
+        return key.isoformat()
+    if isinstance(key, os.PathLike):
+        return ascii(os.fspath(key))
+    if isinstance(key, (tuple, list)):
+        return f"({','.join(map(_spelled, key))})"
+    if isinstance(key, (dict, set, frozenset)):
+        return f"{{{','.join(sorted(map(_spelled, key.items() if isinstance(key, dict) else key)))}}}"
+    if hasattr(key, "tolist"):
+        return _spelled(key.tolist())
+    raise TypeError(
+        f"The key of a checkpoint cannot be a {type(key).__name__}, because it must be the same after an interruption. "
+        "Use a text, a number, or a tuple or dict of those."
+    )
+
+
+def _note_second_load(kind: str, found: Path | None, keyed_form: str) -> None:
+    """A program may reload its own save on purpose, so this is neither an error nor a warning that could become one."""
+    if kind in _loaded and kind not in _noted and (found is not None or kind in _saved):
+        _noted.add(kind)
+        effect = "It has returned" if found else "In a task with checkpoints, that returns"
+        text = (
+            f"synkti.checkpoint was loaded a second time without a key. {effect} the state that was saved last.\n"
+            f"If each round of a loop needs its own state, use {keyed_form}."
+        )
+        print("synkti: " + text.replace("\n", "\n  "), file=sys.stderr, flush=True)
+        if _forward_note is not None:
+            _forward_note(text)
+    _loaded.add(kind)
 
 
 def _is_in_task() -> bool:
@@ -96,8 +162,8 @@ def _warn_once(stacklevel: int) -> None:
         warnings.warn(text, RuntimeWarning, stacklevel=stacklevel)
 
 
-def _numbers(directory: Path) -> list[int]:
-    return [int(path.name[len(_FOLDER) :]) for path in directory.glob(f"{_FOLDER}*")]
+def _numbers(directory: Path, name: str) -> list[int]:
+    return [int(path.name[len(name) :]) for path in directory.glob(f"{name}*")]
 
 
 def _draft_prefix() -> str:

@@ -13,16 +13,17 @@ from synkti._calls.outcomes import Call
 from synkti._calls.pace import Pace, calls_to_keep, split
 from synkti._calls.packing import Packer
 from synkti._calls.project import name_differences, pinned
-from synkti._calls.worker import Script, SegmentReader
+from synkti._calls.script import Script
+from synkti._calls.worker import SegmentReader
 from synkti._calls.worker import run as run_call
 
 
 def make_all(packer, calls):
-    packs = {one.pack: packer.seal(one.pack) for segments, _ in calls for one in segments}
-    return [
-        pickle.loads(run_call(io.BufferedReader(SegmentReader(segments, packs)), Script("/absent", "/absent"))[1])
-        for segments, _ in calls
-    ]
+    packs = {one.pack: packer.seal(one.pack) for call in calls for one in call.segments}
+    loaded = (
+        Script("/absent", "/absent").load(io.BufferedReader(SegmentReader(call.segments, packs))) for call in calls
+    )
+    return [pickle.loads(run_call(call.function, call.args, call.kwargs, call.tokens)[1]) for call in loaded]
 
 
 @pytest.mark.parametrize("large", [bytearray(5 << 20), [str(n) for n in range(200_000)]], ids=["buffer", "objects"])
@@ -87,7 +88,11 @@ def test_a_wave_deals_out_calls_but_keeps_large_ones_apart():
 
 
 def test_another_version_is_named_only_if_calls_use_it(caplog):
-    name_differences(b'{"packages": {"pytest": "1.0", "tqdm": "1.0", "absent": "1"}, "modules": ["pytest", "absent"]}')
+    name_differences(
+        b'{"packages": {"pytest": "1.0", "tqdm": "1.0", "absent": "1"}, "modules": ["pytest", "absent"]}',
+        "/absent",
+        set(),
+    )
     assert [message.splitlines()[0] for message in caplog.messages] == [
         f"synkti: Calls use pytest 1.0 on the node, but this program has {pytest.__version__}."
     ]

@@ -3,6 +3,7 @@ import os
 import threading
 import warnings
 
+import numpy
 import pytest
 import synkti
 from synkti import checkpoint
@@ -70,3 +71,48 @@ def test_the_import_is_light(run):
     assert (
         run("import sys, synkti; print({'jsii', 'subprocess', 'joblib', 'cloudpickle'} & set(sys.modules))") == "set()"
     )
+
+
+def test_each_key_has_its_own_state(marker):
+    keys = [None, 0, 0.0, False, "0", "", "../a", "A", "a", (0, "a"), {"lr": 0.1, "depth": None}, "x" * 1000]
+    for at, key in enumerate(keys):
+        assert (checkpoint.load(key=key), checkpoint.load_folder(key=key)) == (None, None)
+        checkpoint.save(at, key=key)
+        with checkpoint.save_folder(key=key) as folder:
+            (folder / str(at)).touch()
+    for at, key in enumerate(keys):
+        assert (checkpoint.load(key=key), os.listdir(checkpoint.load_folder(key=key))) == (at, [str(at)])
+    assert (checkpoint.load(key=numpy.int64(0)), checkpoint.load(key={"depth": None, "lr": 0.1})) == (1, 10)
+    with pytest.raises(TypeError, match="cannot be a object"):
+        checkpoint.load(key=object())
+
+
+@pytest.mark.parametrize(("task", "values"), [(True, "111"), (False, "123")])
+def test_a_loop_without_keys_gets_one_note(marker, start, monkeypatch, task, values):
+    if not task:
+        monkeypatch.delenv("SYNKTI_TASK_ID")
+    script = """
+        from synkti.checkpoint import *
+        for fold in (1, 2, 3):
+            load_folder(), load_folder(key=1)
+            with save_folder(key=1):
+                save(value := load(fold))
+            print(value, end="")
+    """
+    out, err = start(script, PYTHONWARNINGS="error").communicate()
+    assert out == values and err.count("synkti:") == err.count("load(default, key=fold)") == 1
+
+
+def test_a_checkpoint_of_plain_cloudpickle_gets_the_globals_of_the_call(run):
+    """The calls of 0.7.0 have saved their state like this."""
+    script = """
+        import cloudpickle, io, synkti._calls.script
+        RATE = 1
+        class Tank:
+            def rate(self): return RATE
+        saved, RATE = cloudpickle.dumps(Tank()), 2
+        script = synkti._calls.script.Script("/absent", "/absent")
+        script.namespaces[1] = globals()
+        print(script.load_state(io.BytesIO(saved)).rate(), RATE)
+    """
+    assert run(script) == "2 2"

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { PIECES } from '../../core/tasks/queue/data/local-data.js';
 import { startLab } from '../integ/python/lab.js';
 
-const PARTS = ['map', 'serial', 'shared', 'many'];
+const PARTS = ['map', 'serial', 'shared', 'chunks', 'many'];
 const asked = PARTS.filter((name) => process.argv.includes(`--${name}`));
 const folder = mkdtempSync(join(tmpdir(), 'synkti-bench-'));
 const cwd = join(folder, 'project');

@@ -36,9 +36,11 @@ def take_wave(waiting: deque[Call], size: int, most_batches: int, max_packs: int
     """
     calls: list[Call] = []
     packs: set[int] = set()
-    max_batch = waiting[0].max_batch
+    max_batch, setup = waiting[0].max_batch, waiting[0].setup
     size = min(size, max_batch or size)
-    while waiting and len(calls) < size * most_batches and waiting[0].max_batch == max_batch:
+    while (
+        waiting and len(calls) < size * most_batches and waiting[0].max_batch == max_batch and waiting[0].setup is setup
+    ):
         more = packs_of([waiting[0]]) - packs
         is_between_batches = len(calls) % size == 0
         if calls and more and (len(packs | more) > max_packs or (is_between_batches and len(packs) > 1)):

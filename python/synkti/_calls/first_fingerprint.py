@@ -1,36 +1,26 @@
-"""Tells whether two processes make the same call.
-
-Their pickles cannot: the order of a set depends on the process, a class of a script gets a random ID, and equal texts are
-written once or twice. So this follows the recipes that a pickle would follow, and leaves those differences out.
-"""
+"""The fingerprints of 0.7.0, with which work of that release attaches. Some different calls share one, so none is stored."""
 
 from __future__ import annotations
 
-import abc
-import dis
 import enum
-import functools
 import hashlib
 import io
 import pickle
-import sys
 import types
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import Any, TypeVar
 
-from .packing import CallPickler, is_dispatcher
-
-# Python fills these in by itself, from the file's layout or at first use.
-_DERIVED = {"__dict__", "__weakref__", "__slotnames__", "__firstlineno__", "__static_attributes__", "__doc__"}
+from .fingerprint import class_members, object_recipe, table_recipe
+from .pickling import ValuePickler, cell_contents, global_names, is_dispatcher
 
 
-def fingerprint(value: Any) -> str:
+def first_fingerprint(value: Any) -> str:
     return _Walk().digest(value).hex()[:24]
 
 
 class _Walk:
     def __init__(self) -> None:
-        self._pickler = CallPickler(io.BytesIO())
+        self._pickler = ValuePickler(io.BytesIO(), protocol=5)
         # The object stays here so that no other one gets its address.
         self._digests: dict[int, tuple[Any, bytes]] = {}
 
@@ -69,15 +59,8 @@ class _Walk:
             return value.co_code, value.co_consts, value.co_names, value.co_varnames, counts
         if isinstance(value, TypeVar):
             return (value.__name__,)
-        torch = sys.modules.get("torch")
-        if torch is not None and isinstance(value, torch.Tensor) and value.layout == torch.strided:
-            # Its pickle has the address of its memory. Only a fresh copy is certain to have its bytes in order.
-            flat = torch.empty(value.numel(), dtype=value.dtype, device="cpu").copy_(value.detach().reshape(-1))
-            content = flat.view(torch.uint8).numpy()
-            return str(value.dtype), tuple(value.shape), value.requires_grad, content
-        if type(value) is getattr(sys.modules.get("pandas"), "DataFrame", None):
-            # Its pickle shows which columns happen to share a block of memory.
-            return value.index, value.columns, value.attrs, [column.array.copy() for _, column in value.items()]
+        if parts := table_recipe(value):
+            return parts
         reduced = self._pickler.reducer_override(value)
         if isinstance(value, (type, types.FunctionType)):
             if reduced is NotImplemented or value.__module__ == "builtins":
@@ -85,21 +68,11 @@ class _Walk:
             if is_dispatcher(value):
                 return (dict(vars(value)["registry"]),)
             return _class_recipe(value) if isinstance(value, type) else _function_recipe(value)
-        if reduced is NotImplemented:
-            reducer = self._pickler.dispatch_table.get(type(value))
-            reduced = reducer(value) if reducer else value.__reduce_ex__(5)
-        if isinstance(reduced, str):
-            return getattr(value, "__module__", None), reduced
-        return [list(part) if at > 2 and isinstance(part, Iterator) else part for at, part in enumerate(reduced)]
+        return object_recipe(self._pickler, value, reduced)
 
 
 def _class_recipe(cls: type) -> Iterable[Any]:
-    # ABCs and Pydantic keep caches in their classes, which contain addresses.
-    members = {
-        name: member
-        for name, member in vars(cls).items()
-        if name not in _DERIVED and not (isinstance(cls, abc.ABCMeta) and name.startswith(("_abc_", "__pydantic_")))
-    }
+    members = class_members(cls)
     if issubclass(cls, enum.Enum):
         members = {name: one for name, one in members.items() if isinstance(one, (types.FunctionType, property))}
         members.update({name: one.value for name, one in cls.__members__.items()})
@@ -108,20 +81,7 @@ def _class_recipe(cls: type) -> Iterable[Any]:
 
 def _function_recipe(function: types.FunctionType) -> Iterable[Any]:
     used = {
-        name: function.__globals__[name] for name in _global_names(function.__code__) if name in function.__globals__
+        name: function.__globals__[name] for name in global_names(function.__code__) if name in function.__globals__
     }
-    cells = [_contents(cell) for cell in function.__closure__ or ()]
+    cells = [cell_contents(cell) for cell in function.__closure__ or ()]
     return function.__code__, function.__defaults__, function.__kwdefaults__, vars(function), cells, used
-
-
-@functools.lru_cache(maxsize=1024)
-def _global_names(code: types.CodeType) -> frozenset[str]:
-    own = (one.argval for one in dis.get_instructions(code) if one.opname.endswith("_GLOBAL"))
-    return frozenset(own).union(*(_global_names(one) for one in code.co_consts if isinstance(one, types.CodeType)))
-
-
-def _contents(cell: types.CellType) -> tuple[Any, ...]:
-    try:
-        return (cell.cell_contents,)
-    except ValueError:
-        return ()

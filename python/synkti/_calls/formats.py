@@ -20,6 +20,10 @@ from typing import Any, NamedTuple, TypedDict
 FORMAT = 1
 PACK = ".synkti-pack"
 WAVE = ".synkti-wave"
+# This entry of a pickled function's globals tells the node which functions share them.
+NAMESPACE = "__synkti_namespace__"
+# Values of these types cannot change, and need nothing of cloudpickle.
+ATOMS = frozenset({type(None), bool, int, float, complex, str, bytes})
 
 
 class Segment(NamedTuple):
@@ -28,13 +32,15 @@ class Segment(NamedTuple):
     size: int
 
 
-# The position, the fingerprint, and the segments.
-ListedCall = tuple[int, str, list[Segment]]
+# The position, the fingerprint, the segments, and the number of items if the call is a chunk of `map`, or 0.
+ListedCall = tuple[int, str, list[Segment], int]
 
 
 class ListedBatch(TypedDict):
     # The seconds after which the task gives its remaining calls back. With None, it runs them all.
     horizon: float | None
+    # The seconds that the first call and a later one are expected to take, if that is known.
+    pace: tuple[float, float] | None
     calls: list[ListedCall]
 
 
@@ -49,6 +55,18 @@ class Wave(TypedDict):
     paths: list[str]
     has_checkpoints: bool
     batches: dict[str, ListedBatch]
+    # A wave of 0.7.0 lacks the following fields. This one is the project's path from the folder in which the task starts.
+    root: str
+    # How many calls can run at once.
+    width: int
+    time_limit: float | None
+    # A pickled call, or nothing.
+    initializer: list[Segment]
+    # A pickled dict with the new content of files, or nothing.
+    updates: list[Segment]
+    checksums: dict[str, int]
+    # The large variables of modules that the caller has compared already.
+    compared: list[str]
 
 
 def write_wave(path: Path, wave: Wave) -> None:
@@ -73,13 +91,23 @@ class Kind(enum.IntEnum):
     DIED = 3
     # Empty. The task will not start the call at this position, or a later one.
     RELEASED = 4
-    # JSON with the versions of the installed `packages`, the imported `modules`, and their `settings`.
+    # JSON with the versions of the installed `packages`, the imported `modules`, the project's `own` ones, and their `variables`.
     IMPORTED = 5
     # A sentence for the user.
     NOTE = 6
+    # Empty. The seconds are the time limit that the call has exceeded.
+    TIMED_OUT = 7
+    # One record for each item of a chunk.
+    CHUNK = 8
+    # JSON with the `message`, `categories`, `module`, `file`, and `line` of a warning.
+    WARNING = 9
+    # A text about the failure of the initializer. The task starts no further call.
+    BROKEN = 10
+    # Empty. The worker tells its task that the initializer has returned.
+    READY = 11
 
 
-OUTCOMES = (Kind.RETURNED, Kind.RAISED, Kind.DIED)
+OUTCOMES = (Kind.RETURNED, Kind.RAISED, Kind.DIED, Kind.TIMED_OUT, Kind.CHUNK)
 # The kind, the position, the seconds, and the size of the body.
 HEADER = struct.Struct("<BQdQ")
 
@@ -110,6 +138,15 @@ def read_records(path: Path) -> Iterator[Record]:
             file.seek(size, os.SEEK_CUR)
 
 
+def split_records(data: bytes) -> Iterator[tuple[int, float, bytes]]:
+    """Yields the kind, the seconds, and the body of each whole record."""
+    end = 0
+    while (start := end + HEADER.size) <= len(data):
+        kind, _, seconds, size = HEADER.unpack_from(data, end)
+        if (end := start + size) <= len(data):
+            yield kind, seconds, data[start:end]
+
+
 def callers_class(token: str) -> type:
     """An outcome names this function for a class that came with its call. The caller puts its own class in its place."""
     raise LookupError(token)
@@ -126,6 +163,14 @@ def register_all(function: Any, registry: dict[type, Any]) -> None:
         function.register(cls, implementation)
 
 
-def cached(function: Any, options: dict[str, Any]) -> object:
+def set_enum_state(cls: Any, state: tuple[Any, Any, Any, dict[str, dict[str, Any]]]) -> None:
+    """A call names this function to complete a script's Enum, whose members cloudpickle creates without `__init__`."""
+    attributes, slots, set_state, members = state
+    set_state(cls, (attributes, slots))
+    for name, member in cls.__members__.items():
+        vars(member).update(members.get(name, {}))
+
+
+def cached(function: Any, options: dict[str, Any], token: int = 0) -> object:
     """A call names this function for a script's function with `functools.cache`, which pickle could only name."""
     return functools.lru_cache(**options)(function)

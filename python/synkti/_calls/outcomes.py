@@ -4,14 +4,34 @@ from __future__ import annotations
 
 import contextlib
 import io
+import json
+import linecache
 import pickle
+import re
+import sys
 import traceback
+from collections.abc import Iterator, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, NamedTuple
 
 from .._errors import CallFailed, RemoteError
-from .formats import Kind, Record, Segment, callers_class
+from .formats import Kind, Record, Segment, callers_class, split_records
+
+# The line of a frame in a traceback that no line of source follows. In a group of exceptions, lines start with bars.
+_BARE_FRAME = re.compile(r'^([ |]*)  File "(.+)", line (\d+), in .+\n(?!\1    )', re.MULTILINE)
+_shown_warnings: set[tuple[Any, ...]] = set()
+
+
+class Setup(NamedTuple):
+    """What a task needs before its first call. Only calls with the same setup can share one."""
+
+    initializer: list[Segment]
+    updates: list[Segment]
+    checksums: dict[str, int]
+
+
+NO_SETUP = Setup([], [], {})
 
 
 @dataclass(slots=True)
@@ -29,6 +49,11 @@ class Call:
     future: Future[Any]
     # After the death of a whole task, its calls go into smaller batches.
     max_batch: int | None = None
+    # The number of items if it is a chunk of `map`. Its result is then an iterator.
+    items: int = 0
+    setup: Setup = NO_SETUP
+    # The filters of the module `warnings` at `submit`.
+    filters: Sequence[Any] = ()
 
 
 class RemoteTraceback(Exception):
@@ -48,17 +73,67 @@ class OutcomeUnpickler(pickle.Unpickler):
 
 
 def settle(call: Call, record: Record) -> None:
-    if record.kind == Kind.DIED:
-        call.future.set_exception(CallFailed(record.body().decode()))
-    elif record.kind == Kind.RAISED:
-        call.future.set_exception(_exception(record.body(), call.classes))
+    if record.kind == Kind.CHUNK:
+        call.future.set_result(_items(record.body(), call.classes))
+        return
+    value, error = _outcome(record.kind, record.seconds, record.body(), call.classes)
+    if error is None:
+        call.future.set_result(value)
     else:
+        call.future.set_exception(error)
+
+
+def _items(chunk: bytes, classes: dict[str, type]) -> Iterator[Any]:
+    for kind, seconds, body in split_records(chunk):
+        value, error = _outcome(kind, seconds, body, classes)
+        if error is not None:
+            raise error
+        yield value
+
+
+def _outcome(kind: int, seconds: float, body: bytes, classes: dict[str, type]) -> tuple[Any, BaseException | None]:
+    if kind == Kind.RETURNED:
         try:
-            value = OutcomeUnpickler(record.body(), call.classes).load()
+            return OutcomeUnpickler(body, classes).load() if classes else pickle.loads(body), None
         except Exception as error:
-            call.future.set_exception(with_note(error, "The call has returned, but its result cannot be loaded here."))
-        else:
-            call.future.set_result(value)
+            return None, with_note(error, "The call has returned, but its result cannot be loaded here.")
+    if kind == Kind.TIMED_OUT:
+        return None, TimeoutError(f"The call was ended at its time limit of {seconds:g} s.")
+    return None, _exception(body, classes) if kind == Kind.RAISED else CallFailed(body.decode())
+
+
+def with_source(text: str) -> str:
+    """Completes a traceback. A node has the script under another path, and lacks the cells of a notebook."""
+
+    def complete(frame: re.Match[str]) -> str:
+        line = linecache.getline(frame[2], int(frame[3])).strip()
+        return f"{frame[0]}{frame[1]}    {line}\n" if line else frame[0]
+
+    return _BARE_FRAME.sub(complete, text)
+
+
+def show_warning(body: bytes, filters: Sequence[Any]) -> None:
+    """Prints the warning of a call once, unless a filter ignores it. No filter turns it into an exception."""
+    found = json.loads(body)
+    message, categories, module, line = (found[key] for key in ("message", "categories", "module", "line"))
+
+    def matches(pattern: re.Pattern[str] | str | None, text: str) -> bool:
+        return pattern is None or (pattern == text if isinstance(pattern, str) else bool(pattern.match(text)))
+
+    actions = (
+        action
+        for action, text, category, place, number in filters
+        if matches(text, message) and matches(place, module) and number in (0, line)
+        if any(one.__name__ in categories for one in (category if isinstance(category, tuple) else [category]))
+    )
+    # The path of an installed package can differ between tasks.
+    key = (message, categories[0], module, line)
+    if next(actions, None) != "ignore" and key not in _shown_warnings:
+        _shown_warnings.add(key)
+        # As in Python's own function, a closed stream only loses the warning.
+        with contextlib.suppress(OSError, ValueError, AttributeError):
+            source = linecache.getline(found["file"], line).strip()
+            sys.stderr.write(f"{found['file']}:{line}: {categories[0]}: {message}\n" + (source and f"  {source}\n"))
 
 
 def with_note(error: BaseException, text: str) -> BaseException:
@@ -70,6 +145,7 @@ def with_note(error: BaseException, text: str) -> BaseException:
 
 def _exception(body: bytes, classes: dict[str, type]) -> BaseException:
     pickles, summary, text, advice, *_ = pickle.loads(body)
+    text = with_source(text)
     rebuilt: list[BaseException] = []
     for one in pickles:
         with contextlib.suppress(Exception):

@@ -49,6 +49,18 @@ def split(calls: int, width: int, pace: Pace | None, is_named: bool) -> Split:
     return Split(min(MAX_CALLS, math.ceil(size)), None if is_named else horizon)
 
 
+def patience(pace: Pace | None, is_first: bool, startup: float, fills_cache: bool) -> float:
+    """Returns how long a call may run before its task gives back the calls behind it.
+
+    Another task would first have to repeat the `startup`, which includes the initializer and any first call.
+    """
+    first, later = pace or Pace(0, 0)
+    if is_first and pace is None:
+        # The call may be loading a model, which each further task would load again.
+        return max(LONG_S / 2 if fills_cache else SHORT_S, startup / 2)
+    return max(LEAST_S, 3 * later, 2 * first if is_first else 0, startup / 2)
+
+
 def calls_to_keep(total: int, finished: int, elapsed: float, since_first: float, horizon: float | None) -> int:
     """Returns how many of its calls a task goes on with, including the finished ones and the one that runs."""
     if horizon is None or elapsed < LEAST_S:

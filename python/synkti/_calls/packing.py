@@ -6,21 +6,17 @@ and each starts a new piece. The pickler also hands over each large array or tex
 
 from __future__ import annotations
 
-import functools
 import hashlib
 import pickle
-import sys
 import threading
-import types
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any
-
-import cloudpickle
+from typing import Any, NamedTuple
 
 from .._bridge import say
-from .formats import PACK, Segment, cached, global_generator, register_all
+from .formats import PACK, Segment
+from .pickling import CallPickler, families
 
 # A node downloads whole packs, so a full one takes no further call.
 PACK_BYTES = 4 << 20
@@ -29,54 +25,26 @@ SHARED_BYTES = 256
 # From this size, a repeated piece is kept in memory, because comparing it is many times faster than hashing it.
 COMPARED_BYTES = range(1 << 20, 256 << 20)
 MAX_DIGESTS = 200_000
-_DISPATCHER: Any = functools.singledispatch(print)
+# A larger piece is one array or text, and so has no names of files.
+FRAME_BYTES = 1 << 17
+# Besides the packs of its calls, a task needs one for the initializer, and up to this many for changed files.
+UPDATE_PACKS = 3
 
 
-def is_dispatcher(value: object) -> bool:
-    return isinstance(value, types.FunctionType) and value.__code__ is _DISPATCHER.__code__
-
-
-class CallPickler(cloudpickle.Pickler):  # type: ignore[misc]
-    def __init__(self, file: Any) -> None:
-        super().__init__(file, protocol=5)
-        # These have no module on the node, and so travel whole.
-        self.classes: dict[str, type] = {}
-        self.functions: list[types.FunctionType] = []
-
-    def reducer_override(self, value: Any) -> Any:
-        if type(value).__name__ in ("Random", "RandomState"):
-            # After `from random import random`, each call would get a copy of the same state.
-            for module, name in (("random", "_inst"), ("numpy.random.mtrand", "_rand")):
-                if value is getattr(sys.modules.get(module), name, None):
-                    return global_generator, (module, name)
-        if isinstance(value, functools._lru_cache_wrapper) and value.__module__ == "__main__":
-            return cached, (value.__wrapped__, value.cache_parameters())
-        if is_dispatcher(value) and value.__module__ == "__main__":
-            # Its cache has weak references.
-            return functools.singledispatch, (value.__wrapped__,), dict(value.registry), None, None, register_all
-        if type(value) is functools.cached_property:
-            # Before Python 3.12, it has a lock.
-            return functools.cached_property, (value.func,), {"attrname": value.attrname}
-        if type(value).__name__ == "memmap" and getattr(value, "mode", None) in ("r+", "w+"):
-            # Programs for joblib collect their results in such an array, and would get none.
-            say("A call gets a read-only copy of a memmap, because the file is on this machine. Return the results.")
-            copy = sys.modules["numpy"].ascontiguousarray(value).view()
-            copy.flags.writeable = False
-            return copy.__reduce_ex__(5)
-        reduced = super().reducer_override(value)
-        if reduced is not NotImplemented and isinstance(value, types.FunctionType):
-            self.functions.append(value)
-        if reduced is not NotImplemented and isinstance(value, type):
-            token = f"{value.__module__}.{value.__qualname__}"
-            # A notebook can have objects of two definitions of one class.
-            while self.classes.setdefault(token, value) is not value:
-                token += "'"
-        return reduced
+class Packed(NamedTuple):
+    segments: list[Segment]
+    # The classes that travel with the call, and among them those that it can find with `__subclasses__`.
+    classes: dict[str, type]
+    families: list[type]
+    # The names of sent files that occur in the call.
+    names: set[str]
 
 
 class Packer:
-    def __init__(self, folder: Path, max_packs: int) -> None:
-        self._folder, self._max_packs = folder, max_packs
+    def __init__(
+        self, folder: Path, max_packs: int, find_names: Callable[[bytes, bytes], set[str]] = lambda *_: set()
+    ) -> None:
+        self._folder, self._max_packs, self._find_names = folder, max_packs, find_names
         self._lock = threading.Lock()
         self._pack = 0
         self._file = self.path(0).open("wb")
@@ -85,28 +53,43 @@ class Packer:
         # These belong to the call that is being pickled.
         self._segments: list[Segment] = []
         self._packs: set[int] = set()
+        self._pack_limit = max_packs
+        self._names: set[str] = set()
 
     def path(self, pack: int) -> Path:
         return self._folder / f"{pack}{PACK}"
 
-    def add(
-        self, function: Callable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any]
-    ) -> tuple[list[Segment], dict[str, type]]:
-        """Returns where the call is, and the classes that travel with it."""
-        with self._lock:
-            if self._file.tell() >= PACK_BYTES:
-                self._next_pack()
-            self._segments, self._packs = [], {self._pack}
+    def add(self, function: Callable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any]) -> Packed:
+        def dump(first_classes: list[type]) -> CallPickler:
+            self._begin(self._max_packs)
             pickler = CallPickler(self)
-            for part in (
-                function,
-                (len(args), list(kwargs)),
-                *args,
-                *kwargs.values(),
-                (pickler.classes, pickler.functions),
-            ):
+            for part in ((first_classes, function), (len(args), list(kwargs)), *args, *kwargs.values()):
                 pickler.dump(part)
-            return self._segments, pickler.classes
+            pickler.dump((pickler.classes, pickler.functions))
+            return pickler
+
+        with self._lock:
+            pickler = dump([])
+            # The node lists subclasses in the order in which it has loaded them.
+            if related := families(pickler.classes.values(), pickler.functions):
+                pickler = dump(related)
+            if pickler.has_memmap:
+                # Programs for joblib collect their results in such an array, and would get none.
+                say(
+                    "A call gets a read-only copy of a memmap, because the file is on this machine. Return the results."
+                )
+            return Packed(self._segments, pickler.classes, related, self._names)
+
+    def add_files(self, files: dict[str, bytes]) -> list[Segment]:
+        with self._lock:
+            self._begin(UPDATE_PACKS)
+            pickle.dump(files, self, protocol=5)
+            return self._segments
+
+    def _begin(self, pack_limit: int) -> None:
+        if self._file.tell() >= PACK_BYTES:
+            self._next_pack()
+        self._segments, self._packs, self._pack_limit, self._names = [], {self._pack}, pack_limit, set()
 
     def seal(self, pack: int) -> Path:
         """Returns the file of a pack, which then never changes."""
@@ -125,9 +108,11 @@ class Packer:
         """The pickler calls this for each piece."""
         piece = data.raw() if isinstance(data, pickle.PickleBuffer) else data
         digest = self._digest(piece) if len(piece) >= SHARED_BYTES else b""
+        if isinstance(piece, bytes) and len(piece) < FRAME_BYTES:
+            self._names |= self._find_names(piece, digest)
         segment = self._known.get(digest)
         # A task can name only a few packs.
-        if segment is None or (segment.pack not in self._packs and len(self._packs) >= self._max_packs):
+        if segment is None or (segment.pack not in self._packs and len(self._packs) >= self._pack_limit):
             segment = Segment(self._pack, self._file.tell(), len(piece))
             self._file.write(piece)
             if digest and (len(self._known) < MAX_DIGESTS or len(piece) >= COMPARED_BYTES.start):

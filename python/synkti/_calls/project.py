@@ -12,16 +12,15 @@ from pathlib import Path
 import cloudpickle
 
 from .._bridge import say
-from .settings import settings_of
+from .settings import settings_of, variables_of
 
 PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
 
 
 def node_files() -> dict[str, str]:
     """Returns what a task imports to run calls. A pickle loads only with the cloudpickle that wrote it."""
-    ours = [
-        Path(__file__).with_name(f"{name}.py") for name in ("__init__", "formats", "pace", "settings", "task", "worker")
-    ]
+    names = "__init__ fingerprint formats pace pickling process script settings task worker".split()
+    ours = [Path(__file__).with_name(f"{name}.py") for name in names]
     theirs = sorted(Path(cloudpickle.__file__).parent.glob("*.py"))
     return {
         **{f"synkti/_calls/{path.name}": path.read_text("utf-8") for path in ours},
@@ -55,12 +54,13 @@ def _modules(package: str) -> set[str]:
     return {path.parts[0].partition(".")[0] for path in importlib.metadata.files(package) or []}
 
 
-def name_differences(body: bytes) -> None:
-    """Reads a record of the kind IMPORTED."""
+def name_differences(body: bytes, project: str, compared: set[str]) -> None:
+    """Reads a record of the kind IMPORTED, and adds the variables that are too large to compare again to `compared`."""
     found = json.loads(body)
-    settings = found.get("settings") or {}
-    own = settings_of({name.rpartition(".")[0] for name in settings})
-    if changed := [name for name, checksum in settings.items() if own.get(name, checksum) != checksum]:
+    settings = found.get("variables", {})
+    own = settings_of([one for one in variables_of(found.get("own", [])) if one[0] in settings], project, compared)
+    compared.update(name for name, (_, is_slow) in [*settings.items(), *own.items()] if is_slow)
+    if changed := [name for name, (forms, _) in own.items() if not set(forms) & set(settings[name][0])]:
         say(
             f"A node imports your modules anew, so calls see other values of: {', '.join(changed[:5])}\n"
             "If a call needs what this program has assigned, pass it as an argument."

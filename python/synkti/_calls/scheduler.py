@@ -9,8 +9,10 @@ import shutil
 import statistics
 import threading
 import time
+import warnings
 from collections import deque
 from concurrent.futures import BrokenExecutor, CancelledError
+from concurrent.futures.process import BrokenProcessPool
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -20,11 +22,12 @@ from .._polling import Outage, poll_seconds
 from .._tasks import TaskState
 from .batches import Batch, packs_of, take_wave
 from .formats import FORMAT, OUTCOMES, WAVE, Kind, ListedBatch, Record, Wave, read_records, write_wave
-from .outcomes import Call, settle
+from .outcomes import Call, settle, show_warning, with_source
 from .pace import Pace, Split, split
 from .packing import Packer
 from .progress import Progress
 from .project import PYTHON, name_differences
+from .sent_files import SentFiles
 
 # A loop of `submit` is one burst, which ends with this pause or after this time.
 PAUSE_S = 0.05
@@ -51,7 +54,9 @@ class Work:
     id: str
     spool: Path
     project: str
+    root: str
     paths: list[str]
+    time_limit: float | None
     is_named: bool
     has_checkpoints: bool
     # How many calls can run at once, and how many tasks may be open.
@@ -64,10 +69,11 @@ class Work:
 class Scheduler(threading.Thread):
     """Other threads only add to the inbox and advance the phase. All else belongs to this one."""
 
-    def __init__(self, work: Work, earlier: list[Batch]) -> None:
+    def __init__(self, work: Work, earlier: list[Batch], files: SentFiles) -> None:
         super().__init__(name=f"synkti-{work.id}", daemon=True)
         self.work = work
-        self.packer = Packer(work.spool, work.max_packs)
+        self.packer = Packer(work.spool, work.max_packs, files.names_in)
+        self.files = files
         # A call is pickled and added under this lock, so that none can come after the end.
         self.admission = threading.RLock()
         self.inbox: queue.SimpleQueue[Call | None] = queue.SimpleQueue()
@@ -85,6 +91,7 @@ class Scheduler(threading.Thread):
             position: None for batch in earlier for position in batch.positions
         }
         self._paces: dict[str, Pace] = {}
+        self._compared: set[str] = set()
         self._progress = Progress(work.id)
 
     def advance(self, phase: Phase) -> None:
@@ -178,6 +185,7 @@ class Scheduler(threading.Thread):
     def _submit(self) -> UsageError | None:
         """Returns the error if the cluster refuses the tasks, which no further attempt would change."""
         work = self.work
+        self.files.name_stale()
         for function, waiting in sorted(self._waiting.items(), key=lambda entry: entry[1][0].position):
             pace = self._paces.get(function)
             size, horizon = (
@@ -205,9 +213,12 @@ class Scheduler(threading.Thread):
         indexed = dict(enumerate(batches, self._next_index))
         path = work.spool / f"{self._next_index}{WAVE}"
         self._next_index += len(batches)
+        first = batches[0][0]
         listed = {
             str(index): ListedBatch(
-                horizon=horizon, calls=[(one.position, one.fingerprint, one.segments) for one in calls]
+                horizon=horizon,
+                pace=self._paces.get(first.function),
+                calls=[(one.position, one.fingerprint, one.segments, one.items) for one in calls],
             )
             for index, calls in indexed.items()
         }
@@ -220,9 +231,17 @@ class Scheduler(threading.Thread):
                 paths=work.paths,
                 has_checkpoints=work.has_checkpoints,
                 batches=listed,
+                root=work.root,
+                width=work.width,
+                time_limit=work.time_limit,
+                initializer=first.setup.initializer,
+                updates=first.setup.updates,
+                checksums=first.setup.checksums,
+                compared=sorted(self._compared),
             ),
         )
-        packs = [self.packer.seal(pack) for pack in sorted(set().union(*map(packs_of, batches)))]
+        for_setup = {segment.pack for segment in first.setup.initializer + first.setup.updates}
+        packs = [self.packer.seal(pack) for pack in sorted(for_setup.union(*map(packs_of, batches)))]
         work.target.ask("submitWave", spool=work.spool, indexes=list(indexed), paths=[path, *packs])
         for index, calls in indexed.items():
             self._sent.update((call.position, call) for call in calls)
@@ -243,8 +262,12 @@ class Scheduler(threading.Thread):
 
     def _read(self, batch: Batch, path: Path) -> None:
         least_seconds = 0.0
+        self.files.start_round()
         for record in read_records(path):
-            if record.kind in OUTCOMES and record.position in batch.positions:
+            if record.kind == Kind.TIMED_OUT and record.seconds < (self.work.time_limit or math.inf):
+                # An earlier program has given the call less time.
+                self._requeue(self._take(batch, batch.positions & {record.position}))
+            elif record.kind in OUTCOMES and record.position in batch.positions:
                 batch.positions.remove(record.position)
                 batch.seconds.append(record.seconds)
                 if (call := self._sent.pop(record.position, None)) is not None:
@@ -255,7 +278,12 @@ class Scheduler(threading.Thread):
                 least_seconds = record.seconds
                 self._requeue(self._take(batch, {one for one in batch.positions if one >= record.position}))
             elif record.kind == Kind.IMPORTED:
-                name_differences(record.body())
+                name_differences(record.body(), self.work.project, self._compared)
+            elif record.kind == Kind.WARNING:
+                call = self._sent.get(record.position)
+                show_warning(record.body(), list(warnings.filters) if call is None else call.filters)
+            elif record.kind == Kind.BROKEN and not batch.had_ended:
+                raise BrokenProcessPool(f"The initializer has failed. {with_source(record.body().decode())}")
             elif record.kind == Kind.NOTE:
                 say(record.body().decode())
         if batch.seconds or least_seconds:
@@ -306,6 +334,8 @@ class Scheduler(threading.Thread):
             call.future.set_exception(CancelledError() if self.breakage is None else self.broken_error())
 
     def broken_error(self) -> BrokenExecutor:
+        if isinstance(self.breakage, BrokenProcessPool):
+            return BrokenProcessPool(str(self.breakage))
         error = BrokenExecutor(str(self.breakage))
         error.__cause__ = self.breakage
         return error

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
-import contextlib
+import io
 import itertools
-import multiprocessing
 import os
+import pickle
 import signal
 import sys
+import tempfile
 import time
 from collections.abc import Iterator
+from multiprocessing.connection import Connection
 from pathlib import Path
 
 from ..checkpoint import _mark
@@ -20,13 +22,15 @@ from .formats import (
     WAVE,
     Kind,
     ListedBatch,
-    ListedCall,
     Wave,
     read_records,
     read_wave,
     record_bytes,
+    split_records,
 )
-from .pace import calls_to_keep
+from .pace import Pace, calls_to_keep, patience
+from .process import CALL_START, EXIT_S, FILLS_CACHE, ITEM_START, Link, WorkerProcess
+from .worker import SegmentReader, Worker
 
 TICK_S = 0.25
 # After a call as short as this, the worker gets one call in advance, so that it does not wait for this process.
@@ -34,8 +38,6 @@ QUICK_S = 0.1
 # The first outcomes show soon whether the work is right. Later ones wait longer, because each save costs requests.
 FIRST_SAVE_S = 2
 SAVE_S = 20
-# After its last call, a process gets this long to end its threads and pools.
-EXIT_S = 5
 MAX_WATCHED_FILES = 5000
 
 
@@ -66,34 +68,6 @@ class Outcomes:
             _mark(self.folder)
 
 
-class Worker:
-    """The process that runs the calls, one at a time."""
-
-    def __init__(self, wave: Wave, packs: dict[int, Path], calls: list[ListedCall], first: int) -> None:
-        from .worker import serve
-
-        # The index of the first call that it may not start yet.
-        self.allowed = first
-        context = multiprocessing.get_context("fork")
-        self.connection, theirs = context.Pipe()
-        self.process = context.Process(target=serve, args=(theirs, self.connection, wave, packs, calls[first:]))
-        self.process.start()
-        theirs.close()
-
-    def allow(self, count: int) -> None:
-        while self.allowed < count:
-            self.allowed += 1
-            # A process that has ended can still have an unread outcome.
-            with contextlib.suppress(ConnectionError):
-                self.connection.send_bytes(b"")
-
-    def end(self) -> None:
-        self.connection.close()
-        self.process.join(EXIT_S)
-        self.process.kill()
-        self.process.join()
-
-
 class BatchRun:
     def __init__(self, wave: Wave, batch: ListedBatch, packs: dict[int, Path]) -> None:
         self._wave, self._packs, self._horizon = wave, packs, batch["horizon"]
@@ -102,9 +76,14 @@ class BatchRun:
         finished = {record.position for record in saved if record.kind in OUTCOMES}
         limit = min((record.position for record in saved if record.kind == Kind.RELEASED), default=sys.maxsize)
         self._calls = [call for call in batch["calls"] if call[0] < limit and call[0] not in finished]
-        self._finished = 0
+        self._finished = self._saved_before = 0
         self._started = self._first_ended = time.monotonic()
-        self._worker: Worker | None = None
+        self._pace = Pace(*batch["pace"]) if batch["pace"] else None
+        self._worker: WorkerProcess | None = None
+        # A new process needs this long for its initializer and its first call, which has this index.
+        self._startup_s, self._first_call = 0.0, 0
+        # The worker appends the records of the running chunk's items. Both processes share the position in the file.
+        self._items = tempfile.TemporaryFile(buffering=0, dir=self._outcomes.folder.parent)
         self._is_stopping = False
 
     def run(self) -> None:
@@ -112,56 +91,123 @@ class BatchRun:
         before = set(project_files())
         seconds = QUICK_S
         while self._finished < len(self._calls):
-            record = self._call(ahead=1 if seconds < QUICK_S else 0)
-            _, _, seconds, _ = HEADER.unpack_from(record)
+            record = self._call(is_quick=seconds < QUICK_S)
+            kind, _, seconds, _ = HEADER.unpack_from(record)
             self._outcomes.add(record)
+            if kind == Kind.BROKEN:
+                break
+            if self._finished == self._first_call:
+                self._startup_s += seconds
             self._finished += 1
             if self._finished == 1:
                 self._first_ended = time.monotonic()
-        if self._worker is not None:
-            self._worker.end()
+        self._end_worker()
         if len(before) < MAX_WATCHED_FILES and set(project_files()) - before:
             text = "Calls write files into their folder, which is deleted on the node. Return what you need of them."
             self._outcomes.add(record_bytes(Kind.NOTE, body=text.encode()))
         self._outcomes.save(marks=False)
 
-    def _call(self, ahead: int) -> bytes:
-        """Returns the record of the next call."""
-        position, _, _ = self._calls[self._finished]
-        if self._worker is None or (self._worker.allowed == self._finished and not self._worker.process.is_alive()):
-            self._worker = Worker(self._wave, self._packs, self._calls, self._finished)
-        worker, started = self._worker, time.monotonic()
+    def _call(self, is_quick: bool) -> bytes:
+        """Returns the record of the next call. If an item of a chunk ends its process, a new one runs the rest."""
+        position, _, _, items = self._calls[self._finished]
+        finished: list[bytes] = []
+        while True:
+            # The items of two chunks must not be in the file at once.
+            record = self._attempt(1 if is_quick and not items else 0, len(finished))
+            if record is not None and not items:
+                return record
+            self._items.seek(0)
+            written = self._items.read()
+            self._items.seek(0)
+            self._items.truncate()
+            kind, _, seconds, _ = HEADER.unpack_from(record) if record else (None, 0, 0, 0)
+            if kind == Kind.CHUNK:
+                return record_bytes(Kind.CHUNK, position, seconds, b"".join([*finished, written]))
+            if record is not None and kind == Kind.BROKEN:
+                return record
+            finished += [record_bytes(Kind(one), body=body) for one, _, body in split_records(written)]
+            finished += [record] if record is not None else []
+            # An exception outside of any item means that the chunk cannot be loaded.
+            if items and (len(finished) >= items or kind == Kind.RAISED):
+                self._end_worker()
+                return record_bytes(Kind.CHUNK, position, seconds, b"".join(finished[:items]))
+
+    def _attempt(self, ahead: int, finished_items: int) -> bytes | None:
+        """Returns None if the process was killed for the time limit of a call that had just ended."""
+        if self._worker is not None and self._worker.allowed == self._finished and not self._worker.process.is_alive():
+            self._end_worker()
+        started, limit = time.monotonic(), self._wave["time_limit"]
+        worker = self._worker = self._worker or self._start_worker(finished_items)
         worker.allow(min(len(self._calls), self._finished + 1 + ahead))
-        try:
-            while worker.process.is_alive() or worker.connection.poll():
-                self._review()
-                if worker.connection.poll(TICK_S):
-                    record = worker.connection.recv_bytes()
-                    if HEADER.unpack_from(record)[0] in OUTCOMES:
-                        return record
-                    self._outcomes.add(record)
-        except (EOFError, ConnectionError):
-            pass
-        worker.end()
-        self._worker = None
-        code = worker.process.exitcode or 0
+        while worker.process.is_alive() or worker.connection.poll():
+            self._review()
+            if limit is not None:
+                worker.enforce(limit)
+            try:
+                if not worker.connection.poll(TICK_S if limit is None else min(TICK_S, limit / 10)):
+                    continue
+                record = worker.connection.recv_bytes()
+            except (EOFError, OSError):
+                break
+            if record[0] in OUTCOMES or record[0] == Kind.BROKEN:
+                return record
+            if record[0] == Kind.READY:
+                # The time of the initializer says nothing about the pace of the calls.
+                worker.is_ready, self._startup_s = True, time.monotonic() - started
+                self._started += self._startup_s
+            else:
+                self._outcomes.add(record)
+        return self._explain_end(worker, time.monotonic() - started)
+
+    def _start_worker(self, finished_items: int) -> WorkerProcess:
+        def serve(connection: Connection, link: Link) -> None:
+            worker = Worker(connection, link, self._wave, self._packs, io.BufferedWriter(self._items))
+            worker.serve(self._calls[self._finished :], finished_items)
+
+        self._first_call = self._finished
+        return WorkerProcess(serve, self._finished)
+
+    def _end_worker(self) -> None:
+        if self._worker is not None:
+            self._worker.end()
+            self._worker = None
+
+    def _explain_end(self, worker: WorkerProcess, seconds: float) -> bytes | None:
+        self._end_worker()
+        position, code = self._calls[self._finished][0], worker.process.exitcode or 0
+        if worker.overdue is not None:
+            is_at_fault = worker.link.status[ITEM_START] == worker.overdue
+            return record_bytes(Kind.TIMED_OUT, position, self._wave["time_limit"] or 0) if is_at_fault else None
         if code in (-signal.SIGTERM, -signal.SIGKILL):
             # If the whole task is being stopped, the call is not at fault, and this process gets its signal in a moment.
             time.sleep(1)
         self._review()
-        return record_bytes(Kind.DIED, position, time.monotonic() - started, death_text(code).encode())
+        kind = Kind.BROKEN if self._wave["initializer"] and not worker.is_ready else Kind.DIED
+        return record_bytes(kind, position, seconds, death_text(code).encode())
 
     def _review(self) -> None:
         if self._is_stopping:
             self._stop()
-        now, total = time.monotonic(), len(self._calls)
+        worker, now, total = self._worker, time.monotonic(), len(self._calls)
+        if worker is None or not worker.is_ready:
+            return
         keep = calls_to_keep(total, self._finished, now - self._started, now - self._first_ended, self._horizon)
-        keep = max(keep, self._worker.allowed if self._worker else 0)
+        status, is_first = worker.link.status, self._finished == self._first_call
+        is_slow = (
+            0 < status[CALL_START] < now - patience(self._pace, is_first, self._startup_s, status[FILLS_CACHE] > 0)
+        )
+        if is_slow and self._horizon is not None and self._wave["width"] > 1:
+            keep = self._finished + 1
+        keep = worker.take_back(keep)
         if keep < total:
             seconds = (now - self._started) / (self._finished + 1)
             self._outcomes.add(record_bytes(Kind.RELEASED, self._calls[keep][0], seconds))
             del self._calls[keep:]
-        self._outcomes.save(only_if_due=keep == total)
+        # A slow call must not hold back the results before it either.
+        is_urgent = keep < total or (is_slow and self._saved_before != self._finished)
+        self._outcomes.save(only_if_due=not is_urgent)
+        if is_urgent:
+            self._saved_before = self._finished
 
     def _on_stop(self, *_: object) -> None:
         self._is_stopping = True
@@ -194,6 +240,16 @@ def project_files() -> Iterator[str]:
     return itertools.islice(walk(), MAX_WATCHED_FILES)
 
 
+def write_updates(root: str, files: dict[str, bytes]) -> None:
+    for name, body in files.items():
+        path = Path(root, name)
+        mode = path.stat().st_mode
+        # Other tasks must not see the change through a link.
+        path.unlink()
+        path.write_bytes(body)
+        path.chmod(mode)
+
+
 def main() -> None:
     files = [path for folder in Path(os.environ["SYNKTI_DATA_DIR"]).iterdir() for path in folder.glob("*.synkti-*")]
     wave = read_wave(next(path for path in files if path.suffix == WAVE))
@@ -204,6 +260,8 @@ def main() -> None:
             f"with `synkti up --python {wave['python']}`, with `python` in Workload.tasks, or in environment.yml."
         )
     packs = {int(path.stem): path for path in files if path.suffix == PACK}
+    if wave["updates"]:
+        write_updates(wave["root"], pickle.load(io.BufferedReader(SegmentReader(wave["updates"], packs))))
     BatchRun(wave, wave["batches"][os.environ["SYNKTI_ARRAY_INDEX"]], packs).run()
 
 

@@ -9,73 +9,198 @@ import json
 import multiprocessing
 import os
 import pickle
+import select
 import signal
+import struct
 import sys
+import threading
 import time
 import traceback
-import types
+import warnings
 from collections import deque
+from collections.abc import Callable, Sequence
 from multiprocessing.connection import Connection
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
 
 import cloudpickle
 
 from .. import checkpoint
-from .formats import Kind, ListedCall, Segment, Wave, callers_class, record_bytes
-from .settings import modules_in, settings_of
+from .formats import ATOMS, Kind, ListedCall, Segment, Wave, callers_class, record_bytes
+from .pickling import uses_name
+from .process import CALL_START, FILLS_CACHE, ITEM_START, Link
+from .script import LoadedCall, Script
+from .settings import modules_in, settings_of, variables_of
+
+# A warning whose text differs for each call would bury all others.
+MAX_WARNINGS = 1000
 
 
-def serve(
-    connection: Connection, parents_end: Connection, wave: Wave, packs: dict[int, Path], calls: list[ListedCall]
-) -> None:
-    """Starts one call for each message."""
-    parents_end.close()
-    os.register_at_fork(after_in_child=connection.close)
-    signal.signal(signal.SIGTERM, signal.SIG_DFL)
-    multiprocessing.set_start_method(None, force=True)
-    faulthandler.enable()
-    sys.path[:0] = [os.path.abspath(path) for path in wave["paths"]]
-    checkpoint._dump = cloudpickle.dump
-    if not wave["has_checkpoints"]:
-        os.environ["SYNKTI_BATCH"] = "1"
-        del os.environ["SYNKTI_CHECKPOINT_DIR"], os.environ["SYNKTI_CHECKPOINT_MARKER"]
-    # That folder has the outcomes.
-    del os.environ["SYNKTI_OUTPUT_DIR"]
-    folder, module_count = os.getcwd(), len(sys.modules)
-    script = Script(wave["project"], folder)
-    sys.modules["__main__"] = script.module
-    with contextlib.suppress(EOFError, ConnectionError):
-        for position, _, segments in calls:
-            connection.recv_bytes()
-            started = time.monotonic()
-            kind, body = run(io.BufferedReader(SegmentReader(segments, packs)), script)
-            os.chdir(folder)
-            if len(sys.modules) != module_count:
-                module_count = len(sys.modules)
-                connection.send_bytes(record_bytes(Kind.IMPORTED, body=imports_json(script.settings)))
-            connection.send_bytes(record_bytes(kind, position, time.monotonic() - started, body))
+class Worker:
+    def __init__(
+        self, connection: Connection, link: Link, wave: Wave, packs: dict[int, Path], items: IO[bytes]
+    ) -> None:
+        """`items` is the file for the records of the running chunk, in which they outlast this process."""
+        self._connection, self._link, self._wave, self._packs, self._items = connection, link, wave, packs, items
+        self._project = os.path.abspath(wave["root"])
+        self._script = Script(wave["project"], self._project, self._note)
+        self._sending = threading.RLock()
+        self._position = 0
+        self._warnings: set[tuple[Any, ...]] = set()
+        self._modules: set[str] = set()
+        self._module_count = len(sys.modules)
+        self._settings: dict[str, list[Any]] = {}
+        self._has_run_chunk = False
 
+    def serve(self, calls: list[ListedCall], finished_items: int) -> None:
+        """Starts one call for each permit. An earlier process can have finished some items of the first one."""
+        self._prepare()
+        with contextlib.suppress(ConnectionError):
+            self._position = calls[0][0]
+            if self._wave["initializer"] and not self._initialize():
+                return
+            self._send(Kind.READY)
+            folder = os.getcwd()
+            for position, _, segments, items in calls:
+                if not self._wait_for_permit():
+                    return
+                self._position, started = position, time.monotonic()
+                kind, body = self._run(segments, finished_items if items else None)
+                self._link.status[CALL_START] = finished_items = 0
+                os.chdir(folder)
+                self._report_imports()
+                self._send(kind, body, time.monotonic() - started)
 
-class Script:
-    """Stands for the caller's script, which does not run on the node."""
+    def _prepare(self) -> None:
+        os.register_at_fork(after_in_child=self._connection.close)
+        signal.signal(signal.SIGTERM, signal.SIG_DFL)
+        multiprocessing.set_start_method(None, force=True)
+        faulthandler.enable()
+        sys.path[:0] = [os.path.abspath(path) for path in self._wave["paths"]]
+        sys.modules["__main__"] = self._script.module
+        checkpoint._dump, checkpoint._load = self._script.dump_state, self._script.load_state
+        checkpoint._forward_note = self._note
+        self._print_warning, warnings.showwarning = warnings.showwarning, self._show_warning
+        if not self._wave["has_checkpoints"]:
+            os.environ["SYNKTI_BATCH"] = "1"
+            del os.environ["SYNKTI_CHECKPOINT_DIR"], os.environ["SYNKTI_CHECKPOINT_MARKER"]
+        # That folder has the outcomes.
+        del os.environ["SYNKTI_OUTPUT_DIR"]
 
-    def __init__(self, callers_folder: str, folder: str) -> None:
-        self.module = types.ModuleType("__main__")
-        # These are read before the first call, which may change them.
-        self.settings: dict[str, int] | None = None
-        self._callers_folder, self._folder = callers_folder, folder
+    def _wait_for_permit(self) -> bool:
+        """Returns False if the task has closed the connection instead."""
+        while (
+            self._connection.fileno() not in select.select([self._connection.fileno(), self._link.permits], [], [])[0]
+        ):
+            if self._link.take_permit():
+                return True
+        return False
 
-    def define(self, definitions: list[Any]) -> None:
-        """Lets a call pickle the script's functions and classes, as a pool of its own does, and find files beside it."""
-        if self.settings is None:
-            self.settings = settings_of(modules_in(self._folder))
-        for one in definitions:
-            if one.__module__ == "__main__" and one.__qualname__.isidentifier():
-                setattr(self.module, one.__qualname__, one)
-            file = getattr(one, "__globals__", {}).get("__file__") or ""
-            if file.startswith(self._callers_folder + os.sep):
-                one.__globals__["__file__"] = self._folder + file.removeprefix(self._callers_folder)
+    def _initialize(self) -> bool:
+        try:
+            call = self._load(self._wave["initializer"])
+            before = dict(variables_of(self._modules))
+            self._script.initialize(call)
+        except BaseException as error:
+            self._send(
+                Kind.BROKEN, f"{traceback_text(error)}\n{advice_for(error, '')}".strip().encode(errors="replace")
+            )
+            return False
+        # What the initializer sets in a module is meant to differ from a fresh import.
+        same = [(name, one) for name, one in variables_of(self._modules) if before.get(name) is one]
+        after = settings_of(same, self._project, self._wave["compared"])
+        self._settings = {name: one for name, one in self._settings.items() if after.get(name, [None])[0] == one[0]}
+        self._modules.update(modules_in(self._project))
+        code = getattr(call.function, "__code__", None)
+        if code and (uses_name(code, "seed") or uses_name(code, "manual_seed")):
+            self._note(
+                "Each call gets new random seeds, so a seed of the initializer does not last. Set it in the call."
+            )
+        return True
+
+    def _load(self, segments: list[Segment]) -> LoadedCall:
+        call = self._script.load(io.BufferedReader(SegmentReader(segments, self._packs)))
+        if len(sys.modules) != self._module_count:
+            # The variables are read before the call, which may change them.
+            new = modules_in(self._project).keys() - self._modules
+            self._settings.update(settings_of(variables_of(sorted(new)), self._project, self._wave["compared"]))
+            self._modules |= new
+        return call
+
+    def _run(self, segments: list[Segment], first_item: int | None) -> tuple[Kind, bytes]:
+        try:
+            call = self._load(segments)
+        except BaseException as error:
+            return Kind.RAISED, exception_bytes(error, {}, "The call cannot be loaded on the node.")
+        self._link.status[FILLS_CACHE] = float(bool(self._script.used_caches))
+        self._link.status[CALL_START] = time.monotonic()
+        with self._script.watching(call):
+            if first_item is None:
+                return self._make(call, call.args)
+            self._run_chunk(call, call.args[0][first_item:])
+            return Kind.CHUNK, b""
+
+    def _run_chunk(self, call: LoadedCall, items: list[tuple[Any, ...]]) -> None:
+        is_watched = len(items) > 1 and not self._has_run_chunk
+        shared = [call.function, *(one for one, other in zip(*items[:2]) if one is other)] if is_watched else []
+        before = self._script.digest(shared)
+        for args in items:
+            kind, body = self._make(call, args)
+            self._items.write(record_bytes(kind, body=body))
+            self._items.flush()
+        self._has_run_chunk |= is_watched
+        if self._script.digest(shared) != before:
+            self._note(
+                "The items of a chunk share one copy of their function, globals, and common arguments, and have changed it.\n"
+                "If each item needs its own copy, use chunksize=1."
+            )
+
+    def _make(self, call: LoadedCall, args: Sequence[Any]) -> tuple[Kind, bytes]:
+        self._link.status[ITEM_START] = time.monotonic()
+        outcome = run(call.function, args, call.kwargs, call.tokens)
+        self._link.status[ITEM_START] = 0
+        return outcome
+
+    def _report_imports(self) -> None:
+        if len(sys.modules) != self._module_count:
+            self._module_count = len(sys.modules)
+            self._modules.update(modules_in(self._project))
+            self._send(Kind.IMPORTED, imports_json(self._modules, self._settings))
+            self._settings = {}
+
+    def _show_warning(
+        self, message: Any, category: type[Warning], filename: str, lineno: int, file: Any = None, line: Any = None
+    ) -> None:
+        self._print_warning(message, category, filename, lineno, file, line)
+        key = (str(message), category.__name__, filename, lineno)
+        if key in self._warnings or len(self._warnings) >= MAX_WARNINGS:
+            return
+        self._warnings.add(key)
+        frames = (frame for frame, _ in traceback.walk_stack(sys._getframe()) if frame.f_code.co_filename == filename)
+        found = {
+            "message": key[0],
+            "categories": [one.__name__ for one in category.__mro__],
+            "module": next((str(frame.f_globals.get("__name__")) for frame in frames), ""),
+            # Each task has the project in another folder.
+            "file": filename.replace(self._project + os.sep, self._wave["project"] + os.sep),
+            "line": lineno,
+        }
+        self._tell(Kind.WARNING, json.dumps(found))
+        if len(self._warnings) == MAX_WARNINGS:
+            self._note(f"A task has had {MAX_WARNINGS} different warnings. The further ones are only in its log.")
+
+    def _note(self, text: str) -> None:
+        self._tell(Kind.NOTE, text)
+
+    def _tell(self, kind: Kind, text: str) -> None:
+        """The user's code leads here, also in a process that it has forked, or while the task stops."""
+        if not self._connection.closed:
+            with contextlib.suppress(OSError):
+                self._send(kind, text.encode())
+
+    def _send(self, kind: Kind, body: bytes = b"", seconds: float = 0) -> None:
+        with self._sending:
+            self._connection.send_bytes(record_bytes(kind, self._position, seconds, body))
 
 
 class SegmentReader(io.RawIOBase):
@@ -97,20 +222,12 @@ class SegmentReader(io.RawIOBase):
         return count
 
 
-def run(file: io.BufferedReader[SegmentReader], script: Script) -> tuple[Kind, bytes]:
-    """Reads the pickles that packing.py has written, and makes the call."""
-    tokens: dict[type, str] = {}
-    advice = "The call cannot be loaded on the node."
+def run(
+    function: Callable[..., Any], args: Sequence[Any], kwargs: dict[str, Any], tokens: dict[type, str]
+) -> tuple[Kind, bytes]:
+    advice = ""
     try:
-        load = pickle.Unpickler(file).load
-        function, (count, names) = load(), load()
-        args = [load() for _ in range(count)]
-        kwargs = {name: load() for name in names}
-        classes, functions = load()
-        tokens = {cls: token for token, cls in classes.items()}
-        script.define([*tokens, *functions])
         reseed()
-        advice = ""
         value = function(*args, **kwargs)
         advice = f"The call has returned a {type(value).__name__}, which cannot be pickled."
         return Kind.RETURNED, dumps(value, tokens)
@@ -120,9 +237,17 @@ def run(file: io.BufferedReader[SegmentReader], script: Script) -> tuple[Kind, b
 
 def reseed() -> None:
     """A call that sets a seed must not decide the numbers of the next one."""
-    for name in ("random", "numpy.random", "torch"):
+    for name, arguments in _SEEDS.items():
         if seed := getattr(sys.modules.get(name), "seed", None):
-            seed()
+            seed(*arguments())
+
+
+# Without an argument, the first two take several times as long as a trivial item of a chunk.
+_SEEDS: dict[str, Callable[[], tuple[Any, ...]]] = {
+    "random": lambda: (int.from_bytes(os.urandom(16), "little"),),
+    "numpy.random": lambda: (struct.unpack("4I", os.urandom(16)),),
+    "torch": tuple,
+}
 
 
 class OutcomePickler(cloudpickle.Pickler):  # type: ignore[misc]
@@ -137,6 +262,8 @@ class OutcomePickler(cloudpickle.Pickler):  # type: ignore[misc]
 
 
 def dumps(value: Any, tokens: dict[type, str]) -> bytes:
+    if type(value) in ATOMS:
+        return pickle.dumps(value, protocol=5)
     file = io.BytesIO()
     pickler = OutcomePickler(file, protocol=5)
     pickler.tokens = tokens
@@ -144,28 +271,37 @@ def dumps(value: Any, tokens: dict[type, str]) -> bytes:
     return file.getvalue()
 
 
-def exception_bytes(error: BaseException, tokens: dict[type, str], advice: str) -> bytes:
-    if isinstance(error, ModuleNotFoundError):
-        advice = (
-            f"The node lacks the module {error.name}. Add its package to the project's requirements or to "
-            "packages=[...]. A module of your own must be in the project's folder, and not be ignored."
-        )
-    frames = error.__traceback__.tb_next if error.__traceback__ else None
+def advice_for(error: BaseException, otherwise: str) -> str:
+    if not isinstance(error, ModuleNotFoundError):
+        return otherwise
+    return (
+        f"The node lacks the module {error.name}. Add its package to the project's requirements or to packages=[...]. "
+        "A module of your own must be in the project's folder when the Executor opens, and not be ignored."
+    )
+
+
+def traceback_text(error: BaseException) -> str:
+    frames = error.__traceback__
+    while frames is not None and frames.tb_frame.f_globals.get("__package__") == __package__:
+        frames = frames.tb_next
     text = "".join(traceback.format_exception(type(error), error, frames))
+    return f"In the task {os.environ['SYNKTI_TASK_ID']}:\n{text}".rstrip()
+
+
+def exception_bytes(error: BaseException, tokens: dict[type, str], advice: str) -> bytes:
     summary = "".join(traceback.format_exception_only(type(error), error)).strip()
     pickles = []
     # Pickle calls the constructor with `args`, which is wrong for most exceptions with a constructor of their own.
     for form in (error, (type(error), error.args, vars(error))):
         with contextlib.suppress(Exception):
             pickles.append(dumps(form, tokens))
-    where = f"In the task {os.environ['SYNKTI_TASK_ID']}:"
-    return pickle.dumps((pickles, summary, f"{where}\n{text}".rstrip(), advice))
+    return pickle.dumps((pickles, summary, traceback_text(error), advice_for(error, advice)))
 
 
-def imports_json(settings: dict[str, int] | None) -> bytes:
+def imports_json(own: set[str], settings: dict[str, list[Any]]) -> bytes:
     """Reads versions from the names of folders, because `importlib.metadata` would take longer than most batches."""
     folders = [path.stem for entry in reversed(sys.path) for path in Path(entry).glob("*-*.dist-info")]
     modules = {name.partition(".")[0] for name in list(sys.modules)} - sys.stdlib_module_names - {"cloudpickle"}
-    return json.dumps(
-        {"packages": dict(name.split("-", 1) for name in folders), "modules": sorted(modules), "settings": settings}
-    ).encode()
+    packages = dict(name.split("-", 1) for name in folders)
+    found = {"packages": packages, "modules": sorted(modules), "own": sorted(own), "variables": settings}
+    return json.dumps(found).encode()

@@ -2,16 +2,18 @@
  * What `synkti.Executor` asks for. Its work is one ordinary array, which grows by a member for each batch of calls. The
  * calls are the local data of the members, and their outcomes are the output. python/synkti/_calls has the formats.
  */
-import { rm } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { inParallel } from '../../../aws/parallel.js';
 import { madeUpId, pickKnown } from '../../../aws/tasks/ids.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
 import { memberId } from '../../../core/tasks/queue/arrays/member-id.js';
 import { BOUNDS } from '../../../core/tasks/queue/fields.js';
+import { CALL_OUTCOMES } from '../../../core/tasks/queue/files/task-folders.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { wallMs } from '../../../core/time.js';
+import { SECOND_MS } from '../../../core/units.js';
 import { type EarlierBatch, readEarlierWork } from '../../client/calls/earlier-work.js';
 import { callsAtOnce, refuseOtherPython } from '../../client/calls/fit.js';
 import type { RunRequest } from '../../client/run/plan.js';
@@ -21,6 +23,7 @@ import { createDataLister, type HashedData, hashData } from '../../client/tasks/
 import { listCheckpoint, listOutput, ObjectGone } from '../../client/tasks/remote-files.js';
 import type { Submission } from '../../client/tasks/submission.js';
 import { checkTasks } from '../../client/tasks/submit.js';
+import type { PackedFolder } from '../../client/tasks/workdir.js';
 import { type Context, type Target, withPlace } from './places.js';
 import { plan, put, stateOf, TASK_METHODS, type TaskState } from './tasks.js';
 
@@ -30,6 +33,8 @@ interface OpenRequest extends RunRequest {
   readonly name: string | null;
   readonly python: string;
   readonly maxWorkers: number | null;
+  /** The limit for one call, if the user gave it as a text. */
+  readonly timeLimit: string | null;
   /** If this is true, the checkpoint of a task is that of its call, and has no outcomes. */
   readonly hasCheckpoints: boolean;
 }
@@ -40,6 +45,11 @@ interface Opened {
   readonly maxPacks: number;
   readonly earlier: readonly EarlierBatch[];
   readonly cancelCommand: string;
+  readonly timeLimitSeconds: number | null;
+  /** The folder that is sent. */
+  readonly project: string;
+  /** A copy of its archive, from which the program learns what the nodes have. */
+  readonly archive: string;
 }
 
 interface Work extends Pick<OpenRequest, 'spool' | 'name' | 'hasCheckpoints'> {
@@ -65,8 +75,6 @@ interface Watched {
   readonly seen: readonly string[];
 }
 
-/** The folder of outcomes. python/synkti/_calls/task.py replaces the marker, and stops on SIGTERM. */
-const OUTCOMES = '.synkti-outcomes';
 const works = new Map<string, Work>();
 
 export const EXECUTOR_METHODS = {
@@ -79,12 +87,20 @@ export const EXECUTOR_METHODS = {
       id: name ?? madeUpId('calls'),
       // Named work goes on without its program, so the queue has to keep the limit.
       array: name === null || maxWorkers === null ? '0-1' : `0-1%${Math.min(maxWorkers, BOUNDS.maxRunning)}`,
-      output: OUTCOMES,
-      checkpoint: hasCheckpoints ? {} : { folder: OUTCOMES, interval: 'none', notify: 'none' },
+      timeLimit: request.timeLimit ?? undefined,
+      output: CALL_OUTCOMES,
+      // python/synkti/_calls/task.py replaces the marker, and stops on SIGTERM.
+      checkpoint: hasCheckpoints ? {} : { folder: CALL_OUTCOMES, interval: 'none', notify: 'none' },
       // This file stands for the calls, so that the cluster is checked for all that they need.
       data: [...[request.fields?.data ?? []].flat(), join(spool, 'calls')],
     };
-    const { submission, task, choices } = await plan(context, { ...request, fields });
+    const { choices, ...planned } = await plan(context, { ...request, fields });
+    // The task's program applies the limit to each call.
+    const { timeLimitMs, ...task } = planned.task;
+    const submission = { ...planned.submission, tasks: [task] };
+    const project = submission.folders[0] as PackedFolder;
+    const archive = join(spool, 'project.zip');
+    await writeFile(archive, project.body);
     await refuseOtherPython(cluster, task, request.python);
     const accepted = await checkTasks(
       session,
@@ -95,7 +111,7 @@ export const EXECUTOR_METHODS = {
     const template = { ...task, data: accepted.tasks[0]?.data.slice(0, -1) ?? [] };
     const members = async (): Promise<readonly TaskView[]> =>
       name === null ? [] : pickKnown([name], (await context.read([name])).tasks).tasks;
-    const earlier = await readEarlierWork(store, members, { template, project: submission.folders[0], spool });
+    const earlier = await readEarlierWork(store, members, { template, project, spool });
     for (const data of accepted.data.slice(0, -1)) await uploadData(accepted, data, { signal });
     works.set(spool, {
       spool,
@@ -116,6 +132,9 @@ export const EXECUTOR_METHODS = {
       callsAtOnce: callsAtOnce(cluster.spec, task),
       maxPacks: BOUNDS.data - task.data.length,
       earlier,
+      timeLimitSeconds: timeLimitMs == null ? null : timeLimitMs / SECOND_MS,
+      project: project.folder,
+      archive,
       cancelCommand: suggest(`synkti tasks cancel ${task.id}`),
     };
   },

@@ -24,6 +24,8 @@ export interface EarlierBatch {
   /** The downloaded file that lists its calls. */
   readonly wave: string;
   readonly hasEnded: boolean;
+  /** Jupyter saves a notebook all the time, so the program refuses only the calls that name one of these. */
+  readonly changedNotebooks: readonly string[];
 }
 
 interface NewWork {
@@ -34,8 +36,9 @@ interface NewWork {
 
 /** python/synkti/_calls/formats.py names the files that an Executor adds to the data. */
 const isWave = (url: string): boolean => localDataOf(url)?.name.endsWith('.synkti-wave') === true;
-/** No call reads these, and Jupyter saves a notebook all the time. */
-const UNCOMPARED = /(^|\/)(\.synktiignore|\.gitignore|nohup\.out)$|\.ipynb$|(^|\/)\.ipynb_checkpoints\//;
+/** No call reads these. */
+const UNCOMPARED = /(^|\/)(\.synktiignore|\.gitignore|nohup\.out)$|(^|\/)\.ipynb_checkpoints\//;
+const isNotebook = (path: string): boolean => path.endsWith('.ipynb');
 
 /** @throws UserError */
 export async function readEarlierWork(
@@ -62,7 +65,13 @@ export async function readEarlierWork(
   const listings = specs.map((spec) => localDataOf(spec?.data.find(isWave) ?? '')?.listing ?? '');
   if (listings.includes(''))
     throw new UserError(`A task that no Executor has submitted has the ID "${id}". Use another name.`);
-  const files = await changedFiles(first, work.project, read);
+  // Each program that added calls can have had other notebooks.
+  const changed = new Map<string | undefined, string[]>();
+  for (const spec of specs as TaskSpec[]) {
+    const digest = spec.workdir?.sha256;
+    if (!changed.has(digest)) changed.set(digest, await changedFiles(spec, work.project, read));
+  }
+  const files = changed.get(first.workdir?.sha256)?.filter((path) => !isNotebook(path)) ?? [];
   const changes = [...changedOptions(first, work.template), ...files];
   if (changes.length > 0) {
     const ignore = files.length === 0 ? '' : ' If no call reads a file, add it to .synktiignore.';
@@ -80,6 +89,7 @@ export async function readEarlierWork(
     index: splitMemberId(task.id)?.index ?? 0,
     wave: join(work.spool, listings[at] ?? ''),
     hasEnded: isFinal(task.state),
+    changedNotebooks: changed.get(specs[at]?.workdir?.sha256)?.filter(isNotebook) ?? [],
   }));
 }
 

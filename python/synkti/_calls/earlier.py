@@ -1,0 +1,88 @@
+"""Compares the calls of this program with those that an earlier one has submitted under the same name."""
+
+from __future__ import annotations
+
+import functools
+import os
+import time
+from collections.abc import Container
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from .._bridge import say
+from .._errors import UsageError
+from .batches import Batch
+from .fingerprint import VERSION, Walk
+from .first_fingerprint import first_fingerprint
+from .formats import read_wave
+
+
+class EarlierCall(NamedTuple):
+    fingerprint: str
+    # The files that were sent anew for it. A call of 0.7.0 has None.
+    checksums: dict[str, int] | None
+    changed_notebooks: list[str]
+
+
+def call_fingerprint(*parts: Any) -> str:
+    walk = Walk()
+    return f"{walk.fingerprint(parts)}/{walk.order.hexdigest()[:8]}"
+
+
+class EarlierWork:
+    def __init__(self, name: str, found: list[dict[str, Any]], cancel_command: str) -> None:
+        self._name, self._cancel_command = name, cancel_command
+        self.batches: list[Batch] = []
+        self.changed_notebooks = sorted({path for one in found for path in one["changedNotebooks"]})
+        self._calls: dict[int, EarlierCall] = {}
+        self._refusal: str | None = None
+        read = functools.lru_cache(1)(read_wave)
+        # A call that was submitted twice belongs to its last batch.
+        for one in sorted(found, key=lambda one: -one["index"]):
+            wave = read(Path(one["wave"]))
+            own = {
+                position: EarlierCall(digest, wave.get("checksums"), one["changedNotebooks"])
+                for position, digest, *_ in wave["batches"][str(one["index"])]["calls"]
+                if position not in self._calls
+            }
+            self._calls.update(own)
+            self.batches.append(Batch(one["index"], set(own), time.monotonic(), had_ended=one["hasEnded"]))
+
+    def is_of_first_release(self, position: int) -> bool:
+        return position in self._calls and not self._calls[position].fingerprint.startswith(VERSION)
+
+    def check_files(self, position: int, names: set[str], checksums: dict[str, int], sent: Container[str]) -> None:
+        if (old := self._calls.get(position)) is None:
+            return
+        changed = [path for path in old.changed_notebooks if os.path.basename(path) in names]
+        if old.checksums is not None:
+            changed += {path for path, _ in old.checksums.items() ^ checksums.items() if path in sent}
+        elif checksums:
+            say(f"The stored results of {self._name} come from the earlier content of: {', '.join(checksums)}")
+        if changed:
+            self._refuse(position, f"in the content of {', '.join(sorted(set(changed)))}.\nUndo that change")
+
+    def check_call(self, position: int, call: Any, fingerprint: str, has_initializer: bool) -> None:
+        """Raises UsageError for another call than the stored one, and then for all later ones."""
+        if self.is_of_first_release(position) and not has_initializer:
+            fingerprint = first_fingerprint(call)
+        if (old := self._calls.pop(position, None)) is not None and old.fingerprint != fingerprint:
+            if old.fingerprint.partition("/")[0] == fingerprint.partition("/")[0]:
+                say(
+                    f"A dict in the calls of {self._name} has another order than before. "
+                    "If their results depend on that order, use another name."
+                )
+            else:
+                self._refuse(
+                    position,
+                    "in an argument, in its function or initializer, or in a global variable that the function uses.\n"
+                    "Make the same calls in the same order",
+                )
+        if self._refusal is not None:
+            raise UsageError(self._refusal)
+
+    def _refuse(self, position: int, difference: str) -> None:
+        self._refusal = self._refusal or (
+            f'Call {position + 1} of the work "{self._name}" differs from the one that was submitted before: '
+            f"{difference}, or use another name.\nTo cancel what still runs: {self._cancel_command}"
+        )

@@ -1,0 +1,190 @@
+"""Adds to cloudpickle what the definitions of a script need to behave on a node as they do in the caller."""
+
+from __future__ import annotations
+
+import dataclasses
+import dis
+import enum
+import functools
+import io
+import sys
+import types
+from collections.abc import Iterable, Iterator
+from typing import Any
+
+import cloudpickle
+
+from .formats import NAMESPACE, cached, global_generator, register_all, set_enum_state
+
+_DISPATCHER: Any = functools.singledispatch(print)
+_SENTINELS = {id(getattr(dataclasses, name)): name for name in ("MISSING", "KW_ONLY", "_HAS_DEFAULT_FACTORY")}
+# The globals of scripts stay here, so that no other dict gets their address.
+_namespaces: dict[int, dict[str, Any]] = {}
+
+
+def is_dispatcher(value: object) -> bool:
+    return isinstance(value, types.FunctionType) and value.__code__ is _DISPATCHER.__code__
+
+
+def is_writable_memmap(value: object) -> bool:
+    return type(value).__name__ == "memmap" and getattr(value, "mode", None) in ("r+", "w+")
+
+
+@functools.lru_cache(maxsize=1024)
+def global_names(code: types.CodeType, operation: str = "_GLOBAL") -> frozenset[str]:
+    """Returns the globals that the code or its inner functions use, or those of one operation, such as STORE_GLOBAL."""
+    own = (one.argval for one in dis.get_instructions(code) if one.opname.endswith(operation))
+    return frozenset(own).union(*(global_names(one, operation) for one in _inner(code)))
+
+
+@functools.lru_cache(maxsize=1024)
+def uses_name(code: types.CodeType, name: str) -> bool:
+    return name in code.co_names or any(uses_name(one, name) for one in _inner(code))
+
+
+def _inner(code: types.CodeType) -> Iterator[types.CodeType]:
+    return (one for one in code.co_consts if isinstance(one, types.CodeType))
+
+
+def cell_contents(cell: types.CellType) -> tuple[Any, ...]:
+    try:
+        return (cell.cell_contents,)
+    except ValueError:
+        return ()
+
+
+def is_reserved(name: str) -> bool:
+    """Python and its module `enum` keep their own data under such names."""
+    return name.startswith("_") and name.endswith("_")
+
+
+def member_attributes(cls: type[enum.Enum]) -> dict[str, dict[str, Any]]:
+    return {
+        name: {key: value for key, value in vars(member).items() if not is_reserved(key) and _can_pickle(value)}
+        for name, member in cls.__members__.items()
+    }
+
+
+def families(classes: Iterable[type], functions: Iterable[types.FunctionType]) -> list[type]:
+    """Returns the classes with their subclasses, in the order of their definition, if a function asks for those."""
+
+    def family(cls: type) -> Iterator[type]:
+        yield cls
+        children: list[type] = type.__subclasses__(cls)
+        for child in filter(_can_pickle, children):
+            yield from family(child)
+
+    if not any(uses_name(one.__code__, "__subclasses__") for one in functions):
+        return []
+    return list(dict.fromkeys(one for cls in sorted(classes, key=lambda cls: len(cls.__mro__)) for one in family(cls)))
+
+
+def _can_pickle(value: Any) -> bool:
+    try:
+        if type(value) not in (str, int, float):
+            ValuePickler(io.BytesIO(), protocol=5).dump(value)
+    except Exception:
+        return False
+    return True
+
+
+def _reduce_decorated(value: Any) -> Any:
+    if isinstance(value, functools._lru_cache_wrapper) and value.__module__ == "__main__":
+        return cached, (value.__wrapped__, value.cache_parameters())
+    if is_dispatcher(value) and value.__module__ == "__main__":
+        # Its cache has weak references.
+        return functools.singledispatch, (value.__wrapped__,), dict(value.registry), None, None, register_all
+    if type(value) is functools.cached_property:
+        # Before Python 3.12, it has a lock.
+        return functools.cached_property, (value.func,), {"attrname": value.attrname}
+    return None
+
+
+def _reduce_local(value: Any) -> Any:
+    """Handles the values that belong to the caller's process or machine."""
+    if type(value).__name__ in ("Random", "RandomState"):
+        # After `from random import random`, each call would get a copy of the same state.
+        for module, name in (("random", "_inst"), ("numpy.random.mtrand", "_rand")):
+            if value is getattr(sys.modules.get(module), name, None):
+                return global_generator, (module, name)
+    if is_writable_memmap(value):
+        copy = sys.modules["numpy"].ascontiguousarray(value).view()
+        copy.flags.writeable = False
+        return copy.__reduce_ex__(5)
+    return None
+
+
+class ValuePickler(cloudpickle.Pickler):  # type: ignore[misc]
+    """Stored fingerprints follow the recipes of this pickler, so those must not change."""
+
+    def reducer_override(self, value: Any) -> Any:
+        return _reduce_local(value) or _reduce_decorated(value) or super().reducer_override(value)
+
+
+class ScriptPickler(cloudpickle.Pickler):  # type: ignore[misc]
+    """Plain `pickle` can load what this writes. script.py also connects it to the definitions that a process has."""
+
+    def __init__(self, file: Any) -> None:
+        super().__init__(file, protocol=5)
+
+    def namespace_token(self, namespace: dict[str, Any]) -> int | None:
+        raise NotImplementedError
+
+    def reducer_override(self, value: Any) -> Any:
+        if id(value) in _SENTINELS:
+            return getattr, (dataclasses, _SENTINELS[id(value)])
+        if isinstance(value, types.CodeType):
+            make, parts = self.dispatch_table[types.CodeType](value)
+            return make, tuple(
+                value.co_filename if type(one) is str and one == "<dynamic-code>" else one for one in parts
+            )
+        if reduced := _reduce_decorated(value):
+            return (cached, (*reduced[1], id(value))) if reduced[0] is cached else reduced
+        reduced = super().reducer_override(value)
+        if not is_definition(value, reduced):
+            return reduced
+        make, arguments, state, *_, set_state = reduced
+        if isinstance(value, types.FunctionType):
+            arguments[1][NAMESPACE] = self.namespace_token(value.__globals__)
+            return reduced
+        # Pickle adds this to a class when it first meets an instance.
+        state[0].pop("__slotnames__", None)
+        if issubclass(value, enum.Enum):
+            return make, arguments, (*state, set_state, member_attributes(value)), None, None, set_enum_state
+        if "__slots__" in vars(value) and not issubclass(value, tuple):
+            # Slots have an effect only while a class is created.
+            arguments[3]["__slots__"] = value.__slots__
+        return reduced
+
+
+def is_definition(value: Any, reduced: Any) -> bool:
+    """True for a function or class that has no module on the node, and so travels whole."""
+    is_whole = reduced is not NotImplemented and len(reduced) == 6 and reduced[5] is not register_all
+    return is_whole and isinstance(value, (type, types.FunctionType))
+
+
+class CallPickler(ScriptPickler):
+    def __init__(self, file: Any) -> None:
+        super().__init__(file)
+        self.classes: dict[str, type] = {}
+        self.functions: list[types.FunctionType] = []
+        self.has_memmap = False
+
+    def namespace_token(self, namespace: dict[str, Any]) -> int | None:
+        # Libraries that generate functions make new globals for each one.
+        is_script = namespace.get("__name__") in sys.modules
+        return id(_namespaces.setdefault(id(namespace), namespace)) if is_script else None
+
+    def reducer_override(self, value: Any) -> Any:
+        if reduced := _reduce_local(value):
+            self.has_memmap |= is_writable_memmap(value)
+            return reduced
+        reduced = super().reducer_override(value)
+        if reduced is not NotImplemented and isinstance(value, types.FunctionType) and not is_dispatcher(value):
+            self.functions.append(value)
+        if isinstance(value, type) and is_definition(value, reduced):
+            token = f"{value.__module__}.{value.__qualname__}"
+            # A notebook can have objects of two definitions of one class.
+            while self.classes.setdefault(token, value) is not value:
+                token += "'"
+        return reduced

@@ -1,0 +1,35 @@
+"""Runs pool/programs.py with ProcessPoolExecutor, with Synkti, and with Synkti through an interruption."""
+
+import json
+import os
+from pathlib import Path
+
+# The results of the pool, and those of Synkti.
+DIFFERENCES = {
+    "A call changes a global of the script": ("[1, 2]", "[1, 1]"),
+    "The caller assigns to a module's variable": ("[2]", "[1]"),
+    "A call or the initializer sets a seed": ("[None, True]", "[None, False]"),
+    "A call writes a file": ("True", "False"),
+    "A call ends its process": ("['BrokenProcessPool', 'BrokenProcessPool']", "['CallFailed', 0]"),
+    "An item of a chunk raises an exception": ("[]", "[Pair(left=12)]"),
+    "The caller turns warnings into errors": ("['UserWarning']", "[None]"),
+    "A call finds a global with `globals()` or `eval`": ("[1]", "['KeyError']"),
+    "A script's class needs its body to be created": ("['M']", "['1']"),
+}
+
+
+def test_programs_differ_only_as_expected(run, project, tmp_path):
+    (project / "config.py").write_text("RATE, SESSION = 1, None\ndef rate(): return RATE")
+    (project / "input.txt").write_text("first")
+    (marks := tmp_path / "marks").mkdir()
+    programs = (Path(__file__).parent / "pool/programs.py").read_text()
+    pool, plain, resumed = (json.loads(run(programs, way, marks)) for way in ("pool", "synkti", "resume"))
+    assert {name: (pool[name], plain[name]) for name in pool if pool[name] != plain[name]} == DIFFERENCES
+    assert resumed == plain and len(os.listdir(marks)) == len(pool)
+    assert [name for name in pool if "Error" in pool[name] and name not in DIFFERENCES] == []
+
+
+def test_the_manual_lists_exactly_these_differences():
+    manual = (Path(__file__).parents[2] / "docs/python.md").read_text()
+    section = manual.partition("### Differences from a process pool")[2].partition("\n#")[0]
+    assert [line.split("|")[1].strip() for line in section.splitlines() if line.startswith("|")][2:] == [*DIFFERENCES]
