@@ -48,7 +48,7 @@ class Walk:
         self.order = hashlib.sha256()
 
     def fingerprint(self, value: Any) -> str:
-        return VERSION + self._digest([value], 0).hex()[:24]
+        return VERSION + self._digest([value], 0).hex()[-24:]
 
     def _digest(self, value: Any, path: int) -> bytes:
         if id(value) in self._digests:

@@ -46,7 +46,7 @@ class Packer:
     ) -> None:
         self._folder, self._max_packs, self._find_names = folder, max_packs, find_names
         self._lock = threading.Lock()
-        self._pack = 0
+        self._pack = self._size = 0
         self._file = self.path(0).open("wb")
         self._known: dict[bytes, Segment] = {}
         self._repeated: deque[tuple[bytes, bytes]] = deque(maxlen=4)
@@ -87,7 +87,7 @@ class Packer:
             return self._segments
 
     def _begin(self, pack_limit: int) -> None:
-        if self._file.tell() >= PACK_BYTES:
+        if self._size >= PACK_BYTES:
             self._next_pack()
         self._segments, self._packs, self._pack_limit, self._names = [], {self._pack}, pack_limit, set()
 
@@ -113,8 +113,8 @@ class Packer:
         segment = self._known.get(digest)
         # A task can name only a few packs.
         if segment is None or (segment.pack not in self._packs and len(self._packs) >= self._pack_limit):
-            segment = Segment(self._pack, self._file.tell(), len(piece))
-            self._file.write(piece)
+            segment = Segment(self._pack, self._size, len(piece))
+            self._size += self._file.write(piece)
             if digest and (len(self._known) < MAX_DIGESTS or len(piece) >= COMPARED_BYTES.start):
                 self._known[digest] = segment
         self._packs.add(segment.pack)
@@ -135,5 +135,5 @@ class Packer:
 
     def _next_pack(self) -> None:
         self._file.close()
-        self._pack += 1
+        self._pack, self._size = self._pack + 1, 0
         self._file = self.path(self._pack).open("wb")

@@ -18,6 +18,13 @@ from .formats import NAMESPACE, cached, global_generator, register_all, set_enum
 
 _DISPATCHER: Any = functools.singledispatch(print)
 _SENTINELS = {id(getattr(dataclasses, name)): name for name in ("MISSING", "KW_ONLY", "_HAS_DEFAULT_FACTORY")}
+# These three only save time: `CallPickler` leaves all other kinds to pickle, and the functions that each call names.
+_SCRIPT_KINDS = (
+    *(type, types.FunctionType, types.CodeType, functools._lru_cache_wrapper, functools.cached_property),
+    *(type(getattr(dataclasses, name)) for name in _SENTINELS.values()),
+)
+_LOCAL_KINDS = ("Random", "RandomState", "memmap")
+_REBUILDERS = {id(one) for one in vars(cloudpickle.cloudpickle).values() if isinstance(one, types.FunctionType)}
 # The globals of scripts stay here, so that no other dict gets their address.
 _namespaces: dict[int, dict[str, Any]] = {}
 
@@ -135,9 +142,9 @@ class ScriptPickler(cloudpickle.Pickler):  # type: ignore[misc]
             return getattr, (dataclasses, _SENTINELS[id(value)])
         if isinstance(value, types.CodeType):
             make, parts = self.dispatch_table[types.CodeType](value)
-            return make, tuple(
-                value.co_filename if type(one) is str and one == "<dynamic-code>" else one for one in parts
-            )
+            # cloudpickle replaces the name of the file, which is the first text.
+            at = list(map(type, parts)).index(str)
+            return make, (*parts[:at], value.co_filename, *parts[at + 1 :])
         if reduced := _reduce_decorated(value):
             return (cached, (*reduced[1], id(value))) if reduced[0] is cached else reduced
         reduced = super().reducer_override(value)
@@ -176,6 +183,10 @@ class CallPickler(ScriptPickler):
         return id(_namespaces.setdefault(id(namespace), namespace)) if is_script else None
 
     def reducer_override(self, value: Any) -> Any:
+        if not isinstance(value, _SCRIPT_KINDS) and type(value).__name__ not in _LOCAL_KINDS:
+            return NotImplemented
+        if id(value) in _REBUILDERS:
+            return NotImplemented
         if reduced := _reduce_local(value):
             self.has_memmap |= is_writable_memmap(value)
             return reduced

@@ -99,6 +99,8 @@ class SentFiles:
 
     def names_in(self, piece: bytes, digest: bytes) -> set[str]:
         """Returns the names of sent files, folders, and modules that occur in a piece of a pickle."""
+        if b"\x8c" not in piece:
+            return set()
         if (names := self._names_in_piece.get(digest)) is None:
             names = self._known(b"\n".join(_PICKLED_TEXT.findall(piece)).decode(errors="replace"))
             if digest and len(self._names_in_piece) < 10_000:

@@ -46,7 +46,7 @@ async function onLocalCluster(user: User): Promise<void> {
   const blocks = [...readFileSync(join(ROOT, 'docs/python.md'), 'utf8').matchAll(/```python\n([\s\S]*?)```/g)];
   const cwd = join(user.folder, 'manual');
   try {
-    for (const word of ['executor.map', 'GridSearchCV', 'optuna']) {
+    for (const word of ['executor.map', 'initializer', 'key=fold', 'GridSearchCV', 'optuna']) {
       const code = blocks.find(([block]) => block.includes(word))?.[1] ?? '';
       const expected = /print\(.*\) {2}# (.+)/.exec(code)?.[1] ?? 'a line with print';
       user.write('manual/example.py', code);
