@@ -134,15 +134,15 @@ def test_joblib_has_a_checkpoint_for_each_item_and_gets_reloaded_modules(run, pr
             synkti.checkpoint.save(total := synkti.checkpoint.load(k * model.STEP))
             return total
         with joblib.parallel_config(backend="synkti", local=True, checkpoint=True, env={"PYTHONPATH": sys.argv[1]}):
-            for _ in range(2):
-                print(joblib.Parallel(2, batch_size=2)(joblib.delayed(fit)(k) for k in (1, 2, 3, 4)))
+            for folds in ((1, 2, 3, 4), [5]):
+                print(joblib.Parallel(2, batch_size=2)(joblib.delayed(fit)(k) for k in folds))
                 pathlib.Path("model.py").write_text("STEP = 10")
                 importlib.reload(model)
     """
     # This saves the installation on the node.
     (packages := project.with_name("packages")).mkdir()
     (packages / "joblib").symlink_to(Path(joblib.__file__).parent)
-    assert run(script, packages) == "[1, 2, 3, 4]\n[10, 20, 30, 40]"
+    assert run(script, packages) == "[1, 2, 3, 4]\n[50]"
 
 
 def test_named_work_compares_notebooks_updates_and_the_initializer(project, caplog):

@@ -1,7 +1,6 @@
 """Runs pool/programs.py with ProcessPoolExecutor, with Synkti, and with Synkti through an interruption."""
 
 import json
-import os
 from pathlib import Path
 
 # The results of the pool, and those of Synkti.
@@ -25,7 +24,7 @@ def test_programs_differ_only_as_expected(run, project, tmp_path):
     programs = (Path(__file__).parent / "pool/programs.py").read_text()
     pool, plain, resumed = (json.loads(run(programs, way, marks)) for way in ("pool", "synkti", "resume"))
     assert {name: (pool[name], plain[name]) for name in pool if pool[name] != plain[name]} == DIFFERENCES
-    assert resumed == plain and len(os.listdir(marks)) == len(pool)
+    assert resumed == plain
     assert [name for name in pool if "Error" in pool[name] and name not in DIFFERENCES] == []
 
 

@@ -3,6 +3,7 @@
 Each program gets a function that makes an executor, and returns its results. Each has a call that reaches `interrupt`.
 """
 
+import contextlib
 import dataclasses
 import enum
 import functools
@@ -24,11 +25,17 @@ import config
 import synkti
 from synkti import checkpoint
 
-PROGRAMS = []
+PROGRAMS, CALLS = [], []
 
 
 def program(function):
     PROGRAMS.append(function)
+    return function
+
+
+def calls(function):
+    """Such a program only lists its calls. All of them share one executor, which saves time."""
+    CALLS.append(function)
     return function
 
 
@@ -50,8 +57,10 @@ def invoke(function):
 
 
 def in_one_process(executor, *functions):
-    with executor:
-        return [outcome(one) for one in [executor.submit(invoke, one) for one in (interrupt, *functions)]][1:]
+    # With this lock, the calls form one batch even if the machine pauses between them.
+    with executor, executor._scheduler.admission if hasattr(executor, "_scheduler") else contextlib.nullcontext():
+        futures = [executor.submit(invoke, one) for one in (interrupt, *functions)]
+    return [outcome(one) for one in futures[1:]]
 
 
 def fit(fold):
@@ -154,9 +163,9 @@ def describe_classes():
     return Square.__name__, Shape.__subclasses__(), Gas.HELIUM.mass, Gas.HELIUM, Pair(1), Point(1), required
 
 
-@program
-def classes(make):
-    return in_one_process(make(), describe_classes, describe_classes)
+@calls
+def classes():
+    return [describe_classes, describe_classes]
 
 
 MODEL, SERVED, HANDLES, OFFSET = None, 0, {}, 5
@@ -270,17 +279,17 @@ def remember():
     return len(SEEN)
 
 
-@program
-def globals_of_the_script(make):
+@calls
+def globals_of_the_script():
     """A call changes a global of the script"""
-    return in_one_process(make(), remember, remember)
+    return [remember, remember]
 
 
-@program
-def variable_of_a_module(make):
+@calls
+def variable_of_a_module():
     """The caller assigns to a module's variable"""
     config.RATE = 2
-    return in_one_process(make(), config.rate)
+    return [config.rate]
 
 
 def is_seeded():
@@ -291,10 +300,10 @@ def set_seed():
     random.seed(0)
 
 
-@program
-def seed(make):
+@calls
+def seed():
     """A call or the initializer sets a seed"""
-    return in_one_process(make(), set_seed, is_seeded)
+    return [set_seed, is_seeded]
 
 
 @program
@@ -330,11 +339,11 @@ def warn():
     warnings.warn("no convergence", stacklevel=1)
 
 
-@program
-def warning_as_error(make):
+@calls
+def warning_as_error():
     """The caller turns warnings into errors"""
     warnings.filterwarnings("error", "no convergence")
-    return in_one_process(make(), warn)
+    return [warn]
 
 
 UNNAMED = 1
@@ -344,10 +353,10 @@ def look_up():
     return globals()["UNNAMED"]
 
 
-@program
-def global_by_name(make):
+@calls
+def global_by_name():
     """A call finds a global with `globals()` or `eval`"""
-    return in_one_process(make(), look_up)
+    return [look_up]
 
 
 class Unit(str, enum.Enum):
@@ -363,10 +372,17 @@ def unit():
     return Unit.METER.upper()
 
 
-@program
-def class_with_hooks(make):
+@calls
+def class_with_hooks():
     """A script's class needs its body to be created"""
-    return in_one_process(make(), unit)
+    return [unit]
+
+
+@program
+def listed_calls(make):
+    listed = {one: one() for one in CALLS}
+    results = iter(in_one_process(make(), *itertools.chain(*listed.values())))
+    return {one: [next(results) for _ in functions] for one, functions in listed.items()}
 
 
 def run(way, marks, function):
@@ -377,7 +393,9 @@ def run(way, marks, function):
             options.update(retries=1, env={"MARK": os.path.join(marks, function.__name__)})
         return synkti.Executor(1, local=True, checkpoint=checkpoint, memory="256M", **options)
 
-    return function.__doc__ or function.__name__, repr(function(make))
+    results = function(make) if function is listed_calls else {function: function(make)}
+    assert way != "resume" or function.__name__ in os.listdir(marks)
+    return [(one.__doc__ or one.__name__, repr(result)) for one, result in results.items()]
 
 
 if __name__ == "__main__":
@@ -387,4 +405,4 @@ if __name__ == "__main__":
     _executor._FIELDS += ("retries",)
     with ThreadPoolExecutor(1 if sys.argv[1] == "pool" else 3) as threads:
         each = map if sys.argv[1] == "pool" else threads.map
-        print(json.dumps(dict(each(functools.partial(run, *sys.argv[1:]), PROGRAMS))))
+        print(json.dumps(dict(itertools.chain(*each(functools.partial(run, *sys.argv[1:]), PROGRAMS)))))
