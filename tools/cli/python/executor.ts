@@ -91,10 +91,10 @@ export const EXECUTOR_METHODS = {
       output: CALL_OUTCOMES,
       // python/synkti/_calls/task.py replaces the marker, and stops on SIGTERM.
       checkpoint: hasCheckpoints ? {} : { folder: CALL_OUTCOMES, interval: 'none', notify: 'none' },
-      // This file stands for the calls, so that the cluster is checked for all that they need.
-      data: [...[request.fields?.data ?? []].flat(), join(spool, 'calls')],
     };
-    const { choices, ...planned } = await plan(context, { ...request, fields });
+    // This file stands for the calls, so that the cluster is checked for all that they need.
+    const lastData = [join(spool, 'calls')];
+    const { choices, ...planned } = await plan(context, { ...request, fields, lastData });
     // The task's program applies the limit to each call.
     const { timeLimitMs, ...task } = planned.task;
     const submission = { ...planned.submission, tasks: [task] };

@@ -100,7 +100,7 @@ async function run(session: CommandSession, named: Settings, flags: RunFlags): P
   if (plan.requiredPython !== undefined) await refuseExcludedPython(cluster, plan.requiredPython);
   const submission: Submission = {
     ...plan.submission,
-    tasks: [withSettings(plan.task, settings.fields, root, plan.project.directory)],
+    tasks: [withSettings(plan.task, settings.fields, root)],
     commandWith: (changes) => commandWith(typed, changes),
   };
   writeError(choicesText(cluster, plan, settings.kept));

@@ -16,7 +16,7 @@ import { workdirKey } from '../../../core/tasks/queue/keys.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { several } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
-import { OWN_FOLDER } from '../tasks/run-layout.js';
+import { CHOICES, OWN_FOLDER } from '../tasks/run-layout.js';
 import type { PackedFolder } from '../tasks/workdir.js';
 
 export interface EarlierBatch {
@@ -37,7 +37,7 @@ interface NewWork {
 /** python/synkti/_calls/formats.py names the files that an Executor adds to the data. */
 const isWave = (url: string): boolean => localDataOf(url)?.name.endsWith('.synkti-wave') === true;
 /** No call reads these. */
-const UNCOMPARED = /(^|\/)(\.synktiignore|\.gitignore|nohup\.out)$|(^|\/)\.ipynb_checkpoints\//;
+const UNCOMPARED = /(^|\/)(\.synktiignore|\.gitignore|nohup\.out)$|(^|\/)\.(ipynb_checkpoints|git)\//;
 const isNotebook = (path: string): boolean => path.endsWith('.ipynb');
 
 /** @throws UserError */
@@ -99,6 +99,7 @@ function changedOptions(old: TaskSpec, now: TaskSpec): string[] {
     env: [sharedEnvironment(old), now.environment],
     data: [old.data.slice(0, old.data.findIndex(isWave)).map(dataIdentity), now.data.map(dataIdentity)],
     'packages or setup': [old.workdir?.setup, now.workdir?.setup],
+    results_from: [old.workdir?.results, now.workdir?.results],
     checkpoint: [old.checkpoint?.folder, now.checkpoint?.folder],
   };
   const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value ?? null));
@@ -118,8 +119,9 @@ async function changedFiles(
   const names = [...new Set([...before.keys(), ...after.keys()])].flatMap((path) => {
     const [old, now] = [before.get(path), after.get(path)];
     if (UNCOMPARED.test(path) || (old && now?.equals(old))) return [];
+    if (path === CHOICES) return 'the packages, the directory, or the commit';
     // Our own programs change with each release.
-    if (path.startsWith(`${OWN_FOLDER}/`)) return /^[^/]+\/[^/]+\.txt$/.test(path) ? 'the packages' : [];
+    if (path.startsWith(`${OWN_FOLDER}/`)) return path === `${OWN_FOLDER}/requirements.txt` ? 'the packages' : [];
     // A file that exists but is no longer sent is one that the user has declared irrelevant.
     return now === undefined && existsSync(join(project.folder, path)) ? [] : path;
   });

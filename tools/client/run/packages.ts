@@ -1,11 +1,13 @@
 /** Turns the source of a project's packages into the setup of a task, which nodes of 0.6.0 can run too. */
 import { spawnSync } from 'node:child_process';
-import { posix } from 'node:path';
+import { existsSync } from 'node:fs';
+import { posix, resolve } from 'node:path';
 import { several } from '../../../core/text/format.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { embeddedFile } from '../../embedded/files.js';
 import { OWN_FOLDER } from '../tasks/run-layout.js';
+import { Correctable } from './correction.js';
 import { fromEnvironment, indexLines } from './dependencies/active.js';
 import { type Additions, readAdditions, withConda } from './dependencies/additions.js';
 import { unlistedNotes, versionNotes } from './dependencies/comparison.js';
@@ -19,6 +21,7 @@ import { workspaceLock } from './dependencies/uv-lock.js';
 import { installedFiles, readPackage, type Table, textsAt } from './own-package.js';
 import type { Project } from './project.js';
 import type { ExpectedPython } from './python-version.js';
+import { projectWith } from './surroundings.js';
 
 export interface Packages {
   /** Says where the packages come from. */
@@ -262,10 +265,14 @@ function expectedPython(
 function sentPath(project: Project, name: string, written: string): string {
   const path = posix.normalize(written).replace(/\/$/, '');
   if (project.has(path) || project.hasFolder(path)) return path;
+  const cause = `${name} needs ${written}, which a node would not have.`;
+  const source = resolve(project.root, path);
+  const wider = path.startsWith('..') && existsSync(source) ? projectWith(project, source) : undefined;
+  if (wider !== undefined) throw new Correctable({ cause, changes: { project: wider } });
   const fix = /^(\/|\.\.)/.test(path)
-    ? 'Only this folder is sent, so use a relative path inside it, send a parent folder with --project'
+    ? 'Only this folder is sent, so use a relative path inside it'
     : `If it exists but is ignored, add the line !/${path} to .synktiignore`;
-  throw new UserError(`${name} needs ${written}, which a node would not have.\n${fix}, or use --setup.`);
+  throw new UserError(`${cause}\n${fix}, or use --setup.`);
 }
 
 /** `.git` is not sent, so a build that asks Git for its version gets that of the last tag. */

@@ -125,7 +125,9 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
   const word = script ?? command[0] ?? String(given.image);
   const parsed = projectSubmission(line, word, { select: project.select, added }, request);
   const wished = withNodeOptions(parsed.tasks[0] as TaskSpec, project, options, results);
-  const task = room === undefined ? wished : fitted(wished, given, room);
+  // A later task with `resultsFrom` reads this key. Nodes of all releases keep a key that they do not know.
+  const runPlace = { root: project.root, directory: project.directory };
+  const task = { ...(room === undefined ? wished : fitted(wished, given, room)), runPlace };
   const isLowered = task.cpus !== wished.cpus || task.memoryMiB !== wished.memoryMiB;
   const retries = task.retries === 0 ? 'no retry' : countText(task.retries, 'retry', 'retries');
   const notes = new Set([
@@ -203,7 +205,7 @@ function choicesFile(
   { files }: Packages,
   commit: string | undefined,
 ): Files {
-  const { 'install.py': _, ...lists } = files;
+  const { 'install.py': _, 'environment.py': __, ...lists } = files;
   const all = {
     directory: directory === '.' ? '' : directory,
     commit: commit ?? '',

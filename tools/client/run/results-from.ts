@@ -1,5 +1,5 @@
 /** Plans `--results-from`: finds where each task has written its results, and which results it had itself. */
-import { posix, relative, resolve } from 'node:path';
+import { posix, relative } from 'node:path';
 import { specOf } from '../../../aws/tasks/end.js';
 import { BOUNDS } from '../../../core/tasks/queue/fields.js';
 import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
@@ -93,11 +93,9 @@ async function readProducer(queue: TaskQueue, id: string, attemptsLeft = 3): Pro
 /** @throws UserError */
 function layerOf(spec: TaskSpec, project: Project, command: readonly string[]): ResultLayer {
   const { id, submittedMs } = spec;
-  const [[current = project.root], [directory = '.']] = [
-    textsAt(spec, 'runSettings.root'),
-    textsAt(spec, 'runSettings.directory'),
-  ];
-  const root = resolve(current, posix.relative(`/${directory}`, '/'));
+  // A task of 0.7.0 has only the second key, and one of `submit` has neither.
+  const [root = project.root] = [...textsAt(spec, 'runPlace.root'), ...textsAt(spec, 'runSettings.root')];
+  const [directory = '.'] = textsAt(spec, 'runPlace.directory');
   if (root !== project.root && isAtOrBelow(project.root, root)) {
     throw new Correctable({
       cause: `The results of ${id} belong to ${root}, but only a part of that folder is sent.`,

@@ -37,20 +37,12 @@ const MAX_SWEEP_TEXT = 8_192;
 const without = (table: Table, keys: readonly string[]): Table =>
   Object.fromEntries(Object.entries(table).filter(([key, value]) => value !== undefined && !keys.includes(key)));
 
-/** @param root the absolute path of the folder in which the program runs, which is `directory` in the project */
-export function withSettings(
-  task: TaskSpec,
-  fields: Table,
-  root: string,
-  directory = '.',
-): TaskSpec & { readonly runSettings: Table } {
+/** @param root the absolute path of the folder in which the program runs */
+export function withSettings(task: TaskSpec, fields: Table, root: string): TaskSpec & { readonly runSettings: Table } {
   const isLong = JSON.stringify([fields.each, fields.array]).length > MAX_SWEEP_TEXT;
   return {
     ...task,
-    runSettings: without({ ...fields, root, ...(directory !== '.' && { directory }) }, [
-      ...NOT_STORED,
-      ...(isLong ? OF_ARRAYS : []),
-    ]),
+    runSettings: without({ ...fields, root }, [...NOT_STORED, ...(isLong ? OF_ARRAYS : [])]),
   };
 }
 

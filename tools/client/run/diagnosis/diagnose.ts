@@ -48,6 +48,21 @@ const otherVersions: Rule = (failure) =>
       }
     : null;
 
+/** node/install.py has named the cause and the ways out. This makes a command of the one that fits this machine. */
+const failedInstallation: Rule = (failure) => {
+  const { tail, wanted } = failure;
+  if (tail.includes('--active') && couldUseActive(failure)) {
+    return {
+      cause: 'The packages of your active environment can take the place of the listed ones.',
+      changes: USE_ACTIVE,
+    };
+  }
+  const python = lastMatch(tail, /--with (conda:python=[\d.]+)$/gm);
+  if (python === undefined) return null;
+  const others = wanted.with.filter((one) => !/^conda:python\b(?!-)/.test(one));
+  return { cause: 'The listed packages need another Python.', changes: { with: [...others, python] } };
+};
+
 /** The more certain rules come first. */
 const RULES: readonly Rule[] = [
   readOnlyData,
@@ -69,10 +84,7 @@ export async function diagnose(run: Omit<Failure, 'tail'>, lease: Lease): Promis
       changes: { memory: `${Math.ceil(run.task.memoryMiB / 512)}GiB` },
     };
   }
-  if (splitNodeLines(log).isOfSetup) {
-    const cause = 'The packages could not be installed. Those of your active environment can take their place.';
-    return couldUseActive({ ...run, tail: log }) ? { cause, changes: USE_ACTIVE } : null;
-  }
+  if (splitNodeLines(log).isOfSetup) return failedInstallation({ ...run, tail: log });
   // What a program has printed before its first traceback did not end it.
   const failure = { ...run, tail: log.slice(Math.max(0, log.indexOf('Traceback (most recent call last)'))) };
   for (const rule of RULES) {

@@ -145,13 +145,13 @@ async def solve_conda(conda: dict[str, Any]) -> Any:
             support = [one for one in listed if CONDA_SUPPORT.fullmatch(conda_name(one))]
             any_patch = [re.sub(r"^(?:.*::)?python==?(\d+\.\d+)\.\d+$", r"python=\1", one) for one in listed]
             if listed != [without_build(one) for one in listed]:
-                print("The listed builds do not fit this node, so it takes others of the same versions.", flush=True)
+                print("Note: the listed builds do not fit this node, so it takes others of the same versions.", flush=True)
                 listed = [without_build(one) for one in listed]
             elif support:
-                print("The node chooses its own system libraries, in place of:", *support, flush=True)
+                print("Note: the node chooses its own system libraries, in place of:", *support, flush=True)
                 listed = [one for one in listed if one not in support]
             elif listed != any_patch and "python" in str(error):
-                print("The node takes another patch release of Python.", flush=True)
+                print("Note: the node takes another patch release of Python.", flush=True)
                 listed = any_patch
             else:
                 raise

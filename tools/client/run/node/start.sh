@@ -1,5 +1,5 @@
 # Starts the program of `synkti run`, and leaves no process of its own. The variables need absolute paths, which only the
-# node knows. tools/client/run/plan.ts writes project.sh.
+# node knows. tools/client/run/project-script.ts writes project.sh.
 
 # A node makes the working folder the home folder, so caches and logins would be among the results. The folder of the
 # marker belongs to the task too, and is deleted with it. A task with `suspend` takes its TMPDIR along instead.
