@@ -12,7 +12,7 @@ DIFFERENCES = {
     "A call ends its process": ("['BrokenProcessPool', 'BrokenProcessPool']", "['CallFailed', 0]"),
     "An item of a chunk raises an exception": ("[]", "[Pair(left=12)]"),
     "The caller turns warnings into errors": ("['UserWarning']", "[None]"),
-    "A call finds a global with `globals()` or `eval`": ("[1]", "['KeyError']"),
+    "A call finds a global with `globals()` or `eval`": ("[{'rate': 0}]", "['KeyError']"),
     "A script's class needs its body to be created": ("['M']", "['1']"),
 }
 

@@ -296,14 +296,10 @@ def is_seeded():
     return random.random() == random.Random(0).random()
 
 
-def set_seed():
-    random.seed(0)
-
-
 @calls
 def seed():
     """A call or the initializer sets a seed"""
-    return [set_seed, is_seeded]
+    return [functools.partial(exec, "import random; random.seed(0)", {}), is_seeded]
 
 
 @program
@@ -335,22 +331,15 @@ def exception_in_a_chunk(make):
             return results
 
 
-def warn():
-    warnings.warn("no convergence", stacklevel=1)
-
-
 @calls
 def warning_as_error():
     """The caller turns warnings into errors"""
     warnings.filterwarnings("error", "no convergence")
-    return [warn]
-
-
-UNNAMED = 1
+    return [functools.partial(warnings.warn, "no convergence")]
 
 
 def look_up():
-    return globals()["UNNAMED"]
+    return globals()["FLOW"]
 
 
 @calls
