@@ -72,6 +72,32 @@ def test_a_hung_call_holds_back_no_other(project, monkeypatch):
         raise KeyError
 
 
+@pytest.mark.parametrize("is_taken", [True, False])
+def test_named_calls_behind_a_slow_one_run_once(project, monkeypatch, tmp_path, is_taken):
+    def work(n):
+        while n == 2 and not (tmp_path / "go").exists():
+            time.sleep(0.1)
+        with open(tmp_path / "runs", "a") as file:
+            file.write(str(n))
+        return n
+
+    monkeypatch.setattr("synkti._calls.scheduler.split", lambda *_: (10, None))
+    if not is_taken:
+        ignore = "synkti._calls.scheduler.Scheduler._claim"
+        monkeypatch.setattr(ignore, lambda _, batch: batch.offer and (tmp_path / "go").touch())
+    for _ in ("first", "attached"):
+        with synkti.Executor(2, local=True, memory="256M", name=f"slow-{is_taken:d}") as executor:
+            if executor._max_workers < 2:
+                pytest.skip("The machine runs only one call at a time.")
+            futures = [executor.submit(work, n) for n in range(5)]
+            try:
+                futures[-1].result(timeout=120)
+            finally:
+                (tmp_path / "go").touch()
+        assert [one.result() for one in futures] == [0, 1, 2, 3, 4]
+    assert (tmp_path / "runs").read_text() == ("01342" if is_taken else "01234")
+
+
 def test_a_cache_lasts_until_its_function_or_globals_change(start):
     out, err = start("""
         import functools, os, synkti

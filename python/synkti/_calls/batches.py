@@ -21,6 +21,8 @@ class Batch:
     function: str = ""
     # If it had failed or was canceled before this program attached, its calls run again.
     had_ended: bool = False
+    # In named work, the first position and the file of its latest offer: see `Kind.OFFERED`.
+    offer: tuple[int, str] | None = None
     seen_files: list[str] = field(default_factory=list)
     seconds: list[float] = field(default_factory=list)
 

@@ -105,6 +105,8 @@ class Kind(enum.IntEnum):
     BROKEN = 10
     # Empty. The worker tells its task that the initializer has returned.
     READY = 11
+    # The path of a file on the node. Whoever deletes it gets the call at this position and the later ones.
+    OFFERED = 12
 
 
 OUTCOMES = (Kind.RETURNED, Kind.RAISED, Kind.DIED, Kind.TIMED_OUT, Kind.CHUNK)

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import contextlib
 import enum
 import math
+import os
 import queue
 import shutil
 import statistics
+import subprocess
 import threading
 import time
 import warnings
@@ -19,7 +22,7 @@ from pathlib import Path
 from .._bridge import Target, bridge, say
 from .._errors import CallFailed, SynktiError, UsageError
 from .._polling import Outage, poll_seconds
-from .._tasks import TaskState
+from .._tasks import Task, TaskState
 from .batches import Batch, packs_of, take_wave
 from .formats import FORMAT, OUTCOMES, WAVE, Kind, ListedBatch, Record, Wave, read_records, write_wave
 from .outcomes import Call, settle, show_warning, with_source
@@ -32,6 +35,7 @@ from .sent_files import SentFiles
 # A loop of `submit` is one burst, which ends with this pause or after this time.
 PAUSE_S = 0.05
 BURST_S = 3
+CLAIM_S = 30
 
 
 class Phase(enum.IntEnum):
@@ -92,6 +96,7 @@ class Scheduler(threading.Thread):
         }
         self._paces: dict[str, Pace] = {}
         self._compared: set[str] = set()
+        self._may_claim = True
         self._progress = Progress(work.id)
 
     def advance(self, phase: Phase) -> None:
@@ -259,6 +264,10 @@ class Scheduler(threading.Thread):
             if state is None or state["state"] == "done" or state["failure"]:
                 del self._batches[batch.index]
                 self._end(batch, state)
+        # Each claim is a command on a node, so it waits until a worker is idle.
+        for batch in self._batches.values():
+            if self._may_claim and len(self._batches) < self.work.width and not self._waiting:
+                self._claim(batch)
 
     def _read(self, batch: Batch, path: Path) -> None:
         least_seconds = 0.0
@@ -277,6 +286,8 @@ class Scheduler(threading.Thread):
             elif record.kind == Kind.RELEASED:
                 least_seconds = record.seconds
                 self._requeue(self._take(batch, {one for one in batch.positions if one >= record.position}))
+            elif record.kind == Kind.OFFERED:
+                batch.offer = record.position, os.fsdecode(record.body())
             elif record.kind == Kind.IMPORTED:
                 name_differences(record.body(), self.work.project, self._compared)
             elif record.kind == Kind.WARNING:
@@ -291,6 +302,26 @@ class Scheduler(threading.Thread):
             self._paces[batch.function] = Pace(first, max(least_seconds, statistics.fmean(later or [first])))
         if not self._unclaimed:
             path.unlink()
+
+    def _claim(self, batch: Batch) -> None:
+        """Tries to take the calls behind a slow one. The task deletes the same file before it starts them."""
+        if batch.offer is None or self.phase >= Phase.DROPPING:
+            return
+        first, path = batch.offer
+        offered = {position for position in batch.positions if position >= first}
+        if first not in offered or not offered <= self._sent.keys():
+            return
+        batch.offer = None
+        task = Task(f"{self.work.id}-{batch.index}", self.work.target)
+        try:
+            if task.exec(["rm", path], timeout=CLAIM_S).returncode == 0:
+                self._requeue(self._take(batch, offered))
+        except (SynktiError, subprocess.TimeoutExpired) as error:
+            # If only the answer was lost, the task reports the calls as released.
+            with contextlib.suppress(SynktiError):
+                if task.state == "running":
+                    self._may_claim = not isinstance(error, UsageError)
+                    say(f"Calls of {self.work.id} wait behind a slow one, and cannot be moved. {error}")
 
     def _take(self, batch: Batch, positions: set[int]) -> list[Call]:
         """Takes calls away from their batch."""

@@ -85,6 +85,8 @@ class BatchRun:
         # The worker appends the records of the running chunk's items. Both processes share the position in the file.
         self._items = tempfile.TemporaryFile(buffering=0, dir=self._outcomes.folder.parent)
         self._is_stopping = False
+        # The index of the first call that is on offer, and the file that stands for the offer.
+        self._offer: tuple[int, Path] | None = None
 
     def run(self) -> None:
         signal.signal(signal.SIGTERM, self._on_stop)
@@ -101,6 +103,7 @@ class BatchRun:
             self._finished += 1
             if self._finished == 1:
                 self._first_ended = time.monotonic()
+            self._close_offer()
         self._end_worker()
         if len(before) < MAX_WATCHED_FILES and set(project_files()) - before:
             text = "Calls write files into their folder, which is deleted on the node. Return what you need of them."
@@ -138,7 +141,7 @@ class BatchRun:
             self._end_worker()
         started, limit = time.monotonic(), self._wave["time_limit"]
         worker = self._worker = self._worker or self._start_worker(finished_items)
-        worker.allow(min(len(self._calls), self._finished + 1 + ahead))
+        worker.allow(min(self._offer[0] if self._offer else len(self._calls), self._finished + 1 + ahead))
         while worker.process.is_alive() or worker.connection.poll():
             self._review()
             if limit is not None:
@@ -196,24 +199,45 @@ class BatchRun:
         is_slow = (
             0 < status[CALL_START] < now - patience(self._pace, is_first, self._startup_s, status[FILLS_CACHE] > 0)
         )
-        if is_slow and self._horizon is not None and self._wave["width"] > 1:
+        if is_slow and self._wave["width"] > 1 and self._offer is None:
             keep = self._finished + 1
         keep = worker.take_back(keep)
-        if keep < total:
-            seconds = (now - self._started) / (self._finished + 1)
-            self._outcomes.add(record_bytes(Kind.RELEASED, self._calls[keep][0], seconds))
-            del self._calls[keep:]
+        seconds = (now - self._started) / (self._finished + 1)
+        if keep < total and self._horizon is not None:
+            self._release(keep, seconds)
+        elif keep < total:
+            self._open_offer(keep, seconds)
         # A slow call must not hold back the results before it either.
         is_urgent = keep < total or (is_slow and self._saved_before != self._finished)
         self._outcomes.save(only_if_due=not is_urgent)
         if is_urgent:
             self._saved_before = self._finished
 
+    def _release(self, index: int, seconds: float) -> None:
+        self._outcomes.add(record_bytes(Kind.RELEASED, self._calls[index][0], seconds))
+        del self._calls[index:]
+
+    def _open_offer(self, index: int, seconds: float) -> None:
+        """Named work may have no program that would submit released calls, so the task keeps them unless one takes them."""
+        path = self._outcomes.folder.with_name(f".synkti-offer-{os.urandom(8).hex()}")
+        path.touch()
+        self._offer = index, path
+        self._outcomes.add(record_bytes(Kind.OFFERED, self._calls[index][0], seconds, os.fsencode(path)))
+
+    def _close_offer(self) -> None:
+        if self._offer is not None:
+            (index, path), self._offer = self._offer, None
+            try:
+                path.unlink()
+            except FileNotFoundError:
+                self._release(index, 0)
+
     def _on_stop(self, *_: object) -> None:
         self._is_stopping = True
 
     def _stop(self) -> None:
         """Keeps the finished calls. The running one can save its checkpoint, but what it then returns does not count."""
+        self._close_offer()
         self._outcomes.save()
         if self._worker is not None:
             self._worker.process.terminate()
