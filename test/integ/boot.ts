@@ -41,6 +41,7 @@ await journey(async (user) => {
     const submitter = submitterOf(user, shown, rehearsal.child.pid ?? 0);
     await askForRoles(user, submitter);
     if (only !== 'containers') await replaceSetpriv(user, submitter);
+    if (only !== 'containers') runProject(user, submitter);
     await forgeSetup(user, submitter);
     if (only === 'inspection') await lookIntoTasks(user, submitter);
   } finally {
@@ -94,6 +95,49 @@ async function replaceSetpriv(user: User, { synkti }: Submitter): Promise<void> 
   const isUnprivileged = /^user 7000\d CapEff:\s+0+$/m.test(output) && !output.includes('replaced');
   check(isUnprivileged, 'a task with its own setpriv in its PATH has its own user and no capabilities', output);
   check(output.includes('/var/lib/synkti/running/path/work\n'), 'its path does not depend on the execution', output);
+}
+
+/** Only here does a task of `synkti run` have a user of its own, who cannot write the node's data or packages. */
+function runProject(user: User, { synkti }: Submitter): void {
+  for (const version of [1, 2]) {
+    const info = `probe-${version}.dist-info`;
+    const files = {
+      'probe/__init__.py': `print("probe ${version}")`,
+      [`${info}/METADATA`]: `Metadata-Version: 2.1\nName: probe\nVersion: ${version}\n`,
+      [`${info}/WHEEL`]: 'Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n',
+      [`${info}/RECORD`]: '',
+    };
+    user.write(
+      `fit/probe-${version}-py3-none-any.whl`,
+      zip(Object.entries(files).map(([path, text]) => ({ path, bytes: Buffer.from(text) }))),
+    );
+  }
+  user.write('fit/data/a', 'old\n');
+  user.write('fit/code/show.sh', 'python3 -c "import probe"; cat ../data/a');
+  const cwd = `${user.folder}/fit/code`;
+  user.shell('git init -q .. && git add . && git -c user.name=a -c user.email=a@example.com commit -qm first', { cwd });
+  const run = (words: string): string =>
+    user.shell(`${synkti} run --cluster boot --cpus 1 --memory 256MiB --project .. ${words}`, { cwd });
+  const flags = "--data ../data --setup 'pip install --no-index probe-1-*.whl'";
+  const first = run(
+    `--id change ${flags} sh -ec 'pip install -q --no-index ../probe-2-*.whl; echo new > ../data/a; sh show.sh'`,
+  );
+  check(
+    first.includes('probe 2\nnew\n') && first.includes('(1 file,'),
+    'a task changes its packages and its data',
+    first,
+  );
+  const second = run(`${flags} sh show.sh`);
+  check(second.includes('probe 1\nold\n'), 'the next task has the original ones', second);
+  const plain = run(
+    `--git --results-from change sh -ec 'pip install -q --no-index ../probe-2-*.whl; git log --format=%s >> ../data/a; sh show.sh'`,
+  );
+  check(plain.includes('probe 2\nnew\nfirst\n'), 'a task without a setup has pip, Git, and earlier results', plain);
+  run(`--id swept --image ${IMAGE} --each N=7 sh -c 'echo $0 > seen' 'n={N}'`);
+  check(
+    readFileSync(`${cwd}/synkti-results/swept/0/code/seen`, 'utf8') === 'n=7\n',
+    'a container gets its folder and its value',
+  );
 }
 
 /** `synkti submit` refuses a setup for a container, but a submitter can write the task to the bucket. */
