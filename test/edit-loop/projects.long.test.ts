@@ -317,6 +317,12 @@ const ADVISED: Record<string, [files: Files, folder: string, command: string, en
     { PYTHONPATH: 'code' },
   ],
   'a variable': [{ 't.py': 'import os; print(os.environ["SEED"])' }, '.', 'python3 t.py', { SEED: '7' }],
+  'four things at once': [
+    { ...PIPELINE, 's/t.sh': 'set -eu; echo $SEED; cat ../data/raw/a; git rev-parse HEAD' },
+    's',
+    'sh t.sh',
+    { SEED: '7' },
+  ],
   'a repository': [{ 's/a': '' }, 's', 'git rev-parse HEAD --show-prefix'],
 };
 

@@ -18,7 +18,7 @@ import { type CommandSession, withSession } from '../session.js';
 import { addTaskOptions, startWithExamples } from '../tasks/options.js';
 import { send, writeNotes } from '../tasks/submit.js';
 import { writeError, writeOut } from '../terminal.js';
-import { commandWith, failureText, refusalText } from './advice.js';
+import { commandWith, failureText, forecastText, refusalText } from './advice.js';
 import { finish } from './finish.js';
 import { hasInput } from './input.js';
 
@@ -108,6 +108,7 @@ async function run(session: CommandSession, named: Settings, flags: RunFlags): P
   for (const text of otherPythonNotes(cluster, plan.expectedPython)) note(text);
   if (hasInput())
     note("the program does not get this command's standard input. To pass data, save it as a file in this folder.");
+  writeError(await forecastText(typed, plan).catch(() => ''));
   const access = { ...flags, cluster: cluster.name };
   if (flags.dryRun === true) {
     await checkTasks(session, access, submission);

@@ -11,6 +11,7 @@ import { PRIVATE_CHECKPOINT } from '../tasks/run-layout.js';
 import type { RunOptions } from '../tasks/run-options.js';
 import { ALL_FLAGS } from '../tasks/task-flags.js';
 import { changesWords } from './correction.js';
+import { codeOf, followImports } from './dependencies/imports.js';
 import { rPackages } from './diagnosis/programs.js';
 import type { Packages } from './packages.js';
 import type { Program } from './program.js';
@@ -31,7 +32,16 @@ interface Planned extends Pick<Program, 'command' | 'script'> {
 
 const CHECKPOINT_MODULE =
   /\bsynkti\.checkpoint\b|\bfrom\s+synkti\s+import\s+(\([^)]{0,500}|.{0,200})\bcheckpoint\b|\bimport\s+synkti\s+as\s+(\w+)\b[\s\S]*\b\2\.checkpoint\b/;
-const ASKS_GIT = /\bgit\W{1,4}(rev-parse|describe)\b|\bgit\.Repo\(|^dvc /;
+const ASKS_GIT = /\bgit\W{1,4}(rev-parse|describe)\b|^dvc |^\s*(import|from) (git|pygit2|mlflow|sacred|dvc|dvclive)\b/m;
+
+/** True if the command, its script, or a module of the project that it imports seems to read the repository. */
+export function asksGit(project: Project, command: readonly string[], script: string | undefined): boolean {
+  const named = [script ?? [], command.map((word) => project.fromRoot(word === 'make' ? 'Makefile' : word))]
+    .flat()
+    .filter((path) => project.has(path) && /(\.(py|ipynb|sh)|Makefile)$/.test(path));
+  const files = new Set([...named, ...followImports(project, named).files]);
+  return ASKS_GIT.test(command.join(' ')) || [...files].some((path) => ASKS_GIT.test(codeOf(project, path)));
+}
 
 export function commandNotes(planned: Planned): string[] {
   const { project, command, script, task } = planned;
@@ -55,15 +65,7 @@ function optionNotes({ project, options, command, script, task, packages, isFlag
       `only this folder of your project is sent. If the program uses files above it, add ${changesWords({ project: outer }, isFlags)}`,
     );
   }
-  const asksGit = (): boolean =>
-    ASKS_GIT.test(command.join(' ')) ||
-    project
-      .search(
-        (path, text) =>
-          (path.endsWith('.py') && ASKS_GIT.test(text)) || (path === script && /\bimport mlflow\b/.test(text)),
-      )
-      .includes(true);
-  if (!options.git && existsSync(join(project.root, '.git')) && asksGit()) {
+  if (!options.git && existsSync(join(project.root, '.git')) && asksGit(project, command, script)) {
     notes.push(
       `the task has no Git repository. If the program reads or records its commit, add ${changesWords({ git: true }, isFlags)}`,
     );

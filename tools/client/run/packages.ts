@@ -10,7 +10,7 @@ import { OWN_FOLDER } from '../tasks/run-layout.js';
 import { Correctable } from './correction.js';
 import { fromEnvironment, indexLines } from './dependencies/active.js';
 import { type Additions, readAdditions, withConda } from './dependencies/additions.js';
-import { unlistedNotes, versionNotes } from './dependencies/comparison.js';
+import { unlistedModules, unlistedNotes, versionNotes } from './dependencies/comparison.js';
 import { condaName } from './dependencies/conda.js';
 import { activeEnvironment, type Environment, textAt } from './dependencies/environment.js';
 import { fromRequirements, refuseUndeclared, selectionFlags } from './dependencies/pyproject.js';
@@ -37,6 +37,8 @@ export interface Packages {
   readonly expectedPython?: ExpectedPython | undefined;
   readonly isConda?: boolean;
   readonly variables?: Table | undefined;
+  /** The modules that the script imports, although no file seems to give them. */
+  readonly unlisted?: readonly string[];
   readonly notes: readonly string[];
 }
 
@@ -106,6 +108,7 @@ export async function planPackages(project: Project, wanted: Wanted, given: Tabl
   const { source } = found;
   const setup = planSetup(found, wanted, added, tools, given);
   const compared = { source, added: names, environment, isFlags, activeAdvice: activeAdvice(wanted, isFlags) };
+  const unlisted = readsFiles ? unlistedModules(project, script, compared) : [];
   const hasOwnPython = source?.steps.conda !== undefined || added.conda.map(condaName).includes('python');
   return {
     ...setup,
@@ -113,9 +116,10 @@ export async function planPackages(project: Project, wanted: Wanted, given: Tabl
     files: { ...setup.files, 'environment.py': embeddedFile('run-environment.py') },
     ...(!hasOwnPython && { python: source?.steps.python, expectedPython: expectedPython(found, wanted, environment) }),
     variables: source?.variables,
+    unlisted,
     notes: [
       ...(readsFiles
-        ? [...unusedNotes(found, script), ...unlistedNotes(project, script, compared), ...versionNotes(compared)]
+        ? [...unusedNotes(found, script), ...unlistedNotes(unlisted, script, compared), ...versionNotes(compared)]
         : []),
       ...(source?.notes ?? []),
       ...setup.notes,

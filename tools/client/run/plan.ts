@@ -59,6 +59,8 @@ export interface RunPlan {
   readonly wanted: Wanted & RunOptions;
   /** The entries of `data` as the user wrote them. */
   readonly data: readonly string[];
+  /** The script imports modules that the task will probably lack. */
+  readonly lacksModules: boolean;
   readonly requiredPython: string | undefined;
   readonly expectedPython: Packages['expectedPython'];
   /** What was chosen, in a few words each. */
@@ -147,6 +149,7 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
     project,
     wanted,
     data,
+    lacksModules: (packages.unlisted ?? []).length > 0,
     requiredPython: packages.python,
     expectedPython: packages.expectedPython,
     choices: {

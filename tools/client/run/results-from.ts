@@ -93,6 +93,11 @@ async function readProducer(queue: TaskQueue, id: string, attemptsLeft = 3): Pro
 /** @throws UserError */
 function layerOf(spec: TaskSpec, project: Project, command: readonly string[]): ResultLayer {
   const { id, submittedMs } = spec;
+  if (spec.output === undefined) {
+    throw new UserError(
+      `${id} keeps no results, because it has no output folder.\nSubmit it again with the output ".", or with the folder that it writes.`,
+    );
+  }
   // A task of 0.7.0 has only the second key, and one of `submit` has neither.
   const [root = project.root] = [...textsAt(spec, 'runPlace.root'), ...textsAt(spec, 'runSettings.root')];
   const [directory = '.'] = textsAt(spec, 'runPlace.directory');

@@ -68,7 +68,7 @@ export interface ProjectFiles {
   readonly added: readonly ZipEntry[];
 }
 
-const MAX_FILES = 20_000;
+export const MAX_FILES = 20_000;
 /** Programs create these folders when they need them, so the user is not told that they are left out. */
 const CACHE = /(^|\/)(__pycache__|\.snakemake)(\/|$)/;
 

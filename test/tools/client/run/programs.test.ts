@@ -81,6 +81,7 @@ it('names a file that has the absolute path of the project', async () => {
 it.each([
   ['sh: 1: ffmpeg: not found', {}, { with: ['conda:ffmpeg'] }],
   ['make: pytest: No such file or directory', {}, { with: ['pytest'] }],
+  ['pytest: not found. Real nodes lack the Python packages of this machine.', {}, { with: ['pytest'] }],
   ['Rscript: command not found', {}, { with: ['conda:r-base', 'conda:r-mass', 'conda:r-zoo'] }],
   ['tool: command not found', {}, { command: ['./tool', 'x'] }],
   ['pyhton: command not found', {}, null],

@@ -50,21 +50,32 @@ export function versionNotes({ source, added, environment, activeAdvice }: Compa
   return parts.length === 0 ? [] : [`the task ${parts.join(', and ')}. For your versions, ${activeAdvice}.`];
 }
 
-export function unlistedNotes(
+const isIn = (environment: Environment | null, module: string): boolean =>
+  environment !== null && providerOf(environment, module) !== undefined;
+
+/** Returns the modules that the script imports, and that the task will probably lack. */
+export function unlistedModules(
   project: Project,
   script: string | undefined,
-  { source, added, environment, isFlags, activeAdvice }: Compared,
+  { source, added, environment }: Compared,
 ): string[] {
   if (script === undefined || source?.isDynamic === true) return [];
   const listed = [...(source?.direct ?? []), ...(source?.locked?.keys() ?? []), ...added];
-  const isHere = (module: string): boolean => environment !== null && providerOf(environment, module) !== undefined;
   // Without the environment, nothing tells what the listed packages bring along.
-  const modules = notGivenBy(listed, foreignImports(project, [script]), environment).filter(
-    (one) => listed.length === 0 || isHere(one),
+  return notGivenBy(listed, foreignImports(project, [script]), environment).filter(
+    (one) => listed.length === 0 || isIn(environment, one),
   );
+}
+
+export function unlistedNotes(
+  modules: readonly string[],
+  script: string | undefined,
+  { source, environment, isFlags, activeAdvice }: Compared,
+): string[] {
   if (modules.length === 0) return [];
-  const problem = `${script} imports ${several(modules)}, which ${source === null ? 'no file lists' : `the task may not get from ${source.name}`}.`;
-  if (modules.every(isHere)) return [`${problem} To install the packages of your environment, ${activeAdvice}.`];
+  const problem = `${script} imports ${several(modules)}, which ${source === null ? 'no sent file lists' : `the task may not get from ${source.name}`}.`;
+  if (modules.every((one) => isIn(environment, one)))
+    return [`${problem} To install the packages of your environment, ${activeAdvice}.`];
   const names = modules.flatMap((module) => requirementFor(module) ?? []);
   const other = names.length < modules.length ? '.' : `, or add ${optionText(isFlags, 'with', ...new Set(names))}`;
   return [`${problem} Activate an environment in which it runs and ${activeAdvice}${other}`];

@@ -12,7 +12,7 @@ import { packageName } from './versions.js';
 const IMPORT = /^(?:import[ \t]+([\w., \t]+)|from[ \t]+([\w.]+)[ \t]+import[ \t]*(\([^)]*|.*))/gm;
 const MAX_FILES = 300;
 
-function codeOf({ root }: Project, path: string): string {
+export function codeOf({ root }: Project, path: string): string {
   const text = textAt(root, path).replace(/^\ufeff/, '');
   if (!path.endsWith('.ipynb')) return text;
   try {
@@ -36,8 +36,18 @@ function importsIn(code: string): string[] {
   );
 }
 
-/** Follows the project's own modules from these files. Returns top-level names. */
-export function foreignImports(project: Project, scripts: readonly string[]): string[] {
+/** Returns the top-level names of the modules that these files need from other packages. */
+export const foreignImports = (project: Project, scripts: readonly string[]): string[] =>
+  // A module in the folder above belongs to the user too.
+  followImports(project, scripts).unsent.filter(
+    (top) => ![`${top}.py`, `${top}/__init__.py`].some((path) => existsSync(join(project.root, '..', path))),
+  );
+
+/** Follows the project's own modules from these files. Returns their paths, and the top-level names of all others. */
+export function followImports(
+  project: Project,
+  scripts: readonly string[],
+): { readonly files: string[]; readonly unsent: string[] } {
   const files = new Set(scripts.filter((path) => /\.(py|ipynb)$/.test(path)));
   const roots = new Set([
     ...scripts.map((path) => posix.dirname(path)),
@@ -52,11 +62,7 @@ export function foreignImports(project: Project, scripts: readonly string[]): st
       const parts = name.slice(dots).split('.');
       const [top = ''] = parts;
       if (dots === 0 && !own.has(top)) {
-        // A module in the folder above belongs to the user too.
-        const isNeighbor = [`${top}.py`, `${top}/__init__.py`].some((path) =>
-          existsSync(join(project.root, '..', path)),
-        );
-        if (top !== 'synkti' && !isStandard(top) && !isNeighbor) foreign.add(top);
+        if (top !== 'synkti' && !isStandard(top)) foreign.add(top);
         continue;
       }
       for (const start of dots === 0 ? roots : [posix.join(file, '../'.repeat(dots))]) {
@@ -67,7 +73,7 @@ export function foreignImports(project: Project, scripts: readonly string[]): st
       }
     }
   }
-  return [...foreign];
+  return { files: [...files], unsent: [...foreign] };
 }
 
 /** Returns the modules that these requirements do not give, as far as the environment tells what they bring along. */

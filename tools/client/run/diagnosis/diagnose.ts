@@ -6,7 +6,8 @@ import type { Lease } from '../../../../core/tasks/queue/task.js';
 import { failureCause, splitNodeLines } from '../../tasks/failure.js';
 import type { Correction } from '../correction.js';
 import { outerFolders } from '../surroundings.js';
-import { couldUseActive, type Failure, lastMatch, type Rule, USE_ACTIVE } from './failure.js';
+import { couldUseActive, lastMatch, type Rule, type Run, USE_ACTIVE } from './failure.js';
+import { foresee } from './foresight.js';
 import { missingModule } from './modules.js';
 import { missingPath, readOnlyData, unsentInput } from './paths.js';
 import { missingProgram } from './programs.js';
@@ -65,7 +66,6 @@ const failedInstallation: Rule = (failure) => {
 
 /** The more certain rules come first. */
 const RULES: readonly Rule[] = [
-  readOnlyData,
   missingModule,
   missingProgram,
   missingPath,
@@ -76,7 +76,7 @@ const RULES: readonly Rule[] = [
 ];
 
 /** Returns null if the failure looks like the program's own. */
-export async function diagnose(run: Omit<Failure, 'tail'>, lease: Lease): Promise<Correction | null> {
+export async function diagnose(run: Run, lease: Lease): Promise<Correction | null> {
   const log = stripVTControlCharacters(lease.tail);
   if (failureCause(lease) === 'out of memory') {
     return {
@@ -84,12 +84,14 @@ export async function diagnose(run: Omit<Failure, 'tail'>, lease: Lease): Promis
       changes: { memory: `${Math.ceil(run.task.memoryMiB / 512)}GiB` },
     };
   }
-  if (splitNodeLines(log).isOfSetup) return failedInstallation({ ...run, tail: log });
   // What a program has printed before its first traceback did not end it.
   const failure = { ...run, tail: log.slice(Math.max(0, log.indexOf('Traceback (most recent call last)'))) };
-  for (const rule of RULES) {
+  // Foresight would add the data that this correction removes.
+  const ofData = await readOnlyData(failure);
+  if (ofData !== null) return ofData;
+  for (const rule of splitNodeLines(log).isOfSetup ? [failedInstallation] : RULES) {
     const correction = await rule(failure);
-    if (correction !== null) return correction;
+    if (correction !== null) return foresee(run, correction).catch(() => correction);
   }
   return null;
 }

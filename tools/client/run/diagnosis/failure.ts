@@ -7,16 +7,19 @@ import type { Correction } from '../correction.js';
 import type { Wanted } from '../packages.js';
 import type { Project } from '../project.js';
 
-export interface Failure {
+export interface Run {
   readonly project: Project;
   readonly task: TaskSpec;
   readonly wanted: Wanted & RunOptions;
   /** The entries of `data` as the user wrote them. */
   readonly data: readonly string[];
-  /** The end of the log, without colors. */
-  readonly tail: string;
   /** The variables of the user's shell. */
   readonly env: NodeJS.ProcessEnv;
+}
+
+export interface Failure extends Run {
+  /** The end of the log, without colors. */
+  readonly tail: string;
 }
 
 /** Returns null if the failure is not of its kind. */
@@ -30,12 +33,12 @@ export const lastMatch = (tail: string, pattern: RegExp): string | undefined =>
     .find((group) => group !== undefined);
 
 /** True if the options for packages apply to the task. */
-export const takesPackages = ({ task, wanted }: Failure): boolean => task.work.kind === 'process' && !wanted.hasSetup;
+export const takesPackages = ({ task, wanted }: Run): boolean => task.work.kind === 'process' && !wanted.hasSetup;
 
 /** True if the user has an active environment with this program, and the task could get it. */
-export function couldUseActive(failure: Failure, program = 'python'): boolean {
-  const prefix = failure.env.VIRTUAL_ENV || failure.env.CONDA_PREFIX;
-  return takesPackages(failure) && !failure.wanted.active && !!prefix && existsSync(join(prefix, 'bin', program));
+export function couldUseActive(run: Run, program = 'python'): boolean {
+  const prefix = run.env.VIRTUAL_ENV || run.env.CONDA_PREFIX;
+  return takesPackages(run) && !run.wanted.active && !!prefix && existsSync(join(prefix, 'bin', program));
 }
 
 /** The environment takes the place of the project's files, and so of their extras and groups. */

@@ -35,7 +35,7 @@ export const missingModule: Rule = async (failure) => {
 };
 
 /** Returns the file or the folder of a module in one folder of the search path. */
-function moduleIn(folder: string, name: string): string | undefined {
+export function moduleIn(folder: string, name: string): string | undefined {
   const path = join(folder, ...name.split('.'));
   if (existsSync(`${path}.py`)) return `${path}.py`;
   const hasCode = (at: string, depth: number): boolean =>

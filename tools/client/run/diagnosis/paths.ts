@@ -15,7 +15,7 @@ import type { Correction } from '../correction.js';
 import { hasPrivateName } from '../private-files.js';
 import { Project } from '../project.js';
 import { projectWith } from '../surroundings.js';
-import type { Failure, Rule } from './failure.js';
+import type { Failure, Rule, Run } from './failure.js';
 
 const MISSING =
   /no such file|not ?found|not exist|n't exist|non-existent|missing|cannot (open|find|create)|can't open|could ?n.t (find|open|read)|(unable|failed) to (open|find|load)|no rule to make|permission denied/i;
@@ -48,7 +48,8 @@ function pathsIn({ project, tail, wanted: { script = '' } }: Failure, kind: RegE
   });
 }
 
-const placesOf = ({ task }: Failure): string[] => task.workdir?.dataLinks?.map(({ path }) => path) ?? [];
+const placesOf = ({ project, data }: Run): string[] =>
+  data.filter(isLocalPath).flatMap((path) => pathIn(project.root, path) ?? []);
 
 /** Advice must never send a secret. */
 function isHarmlessData(source: string): boolean {
@@ -59,19 +60,19 @@ function isHarmlessData(source: string): boolean {
   }
 }
 
-/** Returns the ignored folders and files that the code names, and that look like its data. The next run would miss them. */
-function likelyInputs(failure: Failure): string[] {
-  const { project, task } = failure;
+/** Returns the ignored folders and files that the code names, and that look like its data. */
+export function likelyInputs(run: Run): string[] {
+  const { project, task } = run;
   const named = missingInputFinder(project.selection)(
     [commandOf(task).join(' ')],
     [checkpointPathOf(task) ?? []].flat(),
-    placesOf(failure),
+    placesOf(run),
   );
   return named.map(groupFinder(project.selection)).filter((path) => LIKELY_INPUT.test(path));
 }
 
 /** Returns the whole new list, or null if nothing can be added. */
-function withData({ project: { root }, data }: Failure, paths: readonly string[]): string[] | null {
+export function withData({ project: { root }, data }: Run, paths: readonly string[]): string[] | null {
   const sources = [...new Set(paths.map((path) => resolve(root, path)))];
   const added = sources.filter(
     (one) => !sources.some((top) => top !== one && isAtOrBelow(one, top)) && isHarmlessData(one),
@@ -91,7 +92,7 @@ export function adviseOnPath(failure: Failure, source: string): Correction | nul
     if (wider === undefined)
       return { cause: `${cause} Move it there, or link to it and name the link with --data.`, changes: null };
     const inWider = { ...failure, project: new Project(wider, undefined, join(project.root, project.directory)) };
-    const data = adviseOnPath(inWider, source)?.changes?.data ?? withData(inWider, likelyInputs(inWider));
+    const data = adviseOnPath(inWider, source)?.changes?.data;
     return { cause, changes: { project: wider, ...(data && { data }) } };
   }
   if (project.has(path) || placesOf(failure).some((place) => isAtOrBelow(path, place))) return null;
@@ -106,7 +107,7 @@ export function adviseOnPath(failure: Failure, source: string): Correction | nul
   }
   const cause = `${shown} was not sent, because ${skipped.includes(omitted) ? 'it lies behind a link' : 'Git ignores it'}.`;
   const first = [groupFinder(project.selection)(omitted), path].find((one) => isHarmlessData(join(project.root, one)));
-  const data = first && withData(failure, [first, ...likelyInputs(failure)]);
+  const data = first && withData(failure, [first]);
   return data
     ? { cause, changes: { data } }
     : { cause: `${cause} To send it, add the line !/${omitted} to .synktiignore.`, changes: null };
@@ -123,14 +124,15 @@ export const missingPath: Rule = (failure) => {
   return null;
 };
 
-/** A program that finds no files for its pattern fails later, with an error that names no path. */
+/** Without its input, a program can also fail over an empty list, or in a download, with an error that names no path. */
+const LACKS_INPUT =
+  /empty|no (objects|files|data|images)|out of range|at least one|\b0 (sample|file|image)|num_samples=0|download|https?:|(Connection|URL|HTTP)Error/i;
+
 export const unsentInput: Rule = (failure) => {
-  const inputs =
-    /empty|no (objects|files|data|images)|out of range|at least one|\b0 (sample|file|image)|num_samples=0/i.test(
-      failure.tail,
-    ) || MISSING.test(failure.tail)
-      ? likelyInputs(failure)
-      : [];
+  const { tail } = failure;
+  const inputs = likelyInputs(failure).filter(
+    (path) => LACKS_INPUT.test(tail) || MISSING.test(tail) || tail.includes(` ${path}`),
+  );
   const data = withData(failure, inputs);
   return (
     data && {

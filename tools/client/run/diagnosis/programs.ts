@@ -28,9 +28,9 @@ const PACKAGES: ReadonlyMap<string, string> = new Map([
   }),
 ]);
 
-/** The messages of shells, and those of make, env, and Python, which can also be about a file. */
+/** The messages of shells and of the local node, and those of make, env, and Python, which can also be about a file. */
 const NOT_FOUND =
-  /(?:^|: )([\w.+-]+): (?:command )?not found$|^(?:make(?:\[\d+\])?|\S*env): ['‘]?([\w.+-]+)['’]?: No such file/gm;
+  /(?:^|: )([\w.+-]+): (?:command )?not found(?:$|\. Real nodes)|^(?:make(?:\[\d+\])?|\S*env): ['‘]?([\w.+-]+)['’]?: No such file/gm;
 const NOT_STARTED = /_execute_child[\s\S]{0,400}?No such file or directory: (?:PosixPath\()?'([\w.+-]+)'/g;
 
 const PARTS_OF_R =
