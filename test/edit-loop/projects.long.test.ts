@@ -166,7 +166,7 @@ describe('--project', () => {
     await runIn('job/my scripts', 'c', '--project', 'job', '--output', '../out', 't.sh');
     expect(resultsOf('c')).toEqual({ model: '1\n' });
     expect(await run('d', '--project', 'job/my scripts', 'true')).toMatchObject({ code: 2 });
-    expect((await run('e', '--results-from', 'a', 'cat', 'my scripts/here')).out).toBe('2\n');
+    expect((await run('e', '--results-from', 'synkti-results/a/', 'cat', 'my scripts/here')).out).toBe('2\n');
     const { advice } = await runIn('job/my scripts', 'f', '--results-from', 'c', 'cat', '../out/model');
     expect((await lab.synkti(...(advice.at(-1) ?? []))).out).toBe('1\n');
   }, 40_000);

@@ -1,6 +1,7 @@
 /** What a user should know about a command before a node starts. These are guesses from the code, so none stops it. */
 import { existsSync } from 'node:fs';
 import { isAbsolute, join, resolve, sep } from 'node:path';
+import { secretsOfTask } from '../../../core/tasks/cluster-secrets.js';
 import { placeholderIn } from '../../../core/tasks/queue/arrays/placeholders.js';
 import { producerOf } from '../../../core/tasks/queue/fields.js';
 import { checkpointPathOf } from '../../../core/tasks/queue/files/task-folders.js';
@@ -50,6 +51,7 @@ export function commandNotes(planned: Planned): string[] {
     ...outsideNotes(planned),
     ...storedPathNotes(project),
     ...optionNotes(planned),
+    ...shellVariableNotes(planned),
     ...braceNotes(planned),
     ...(script === undefined ? [] : unreadVariableNotes(project, command, task)),
     ...markerNotes(project, command, task, planned.added),
@@ -91,6 +93,35 @@ function optionNotes({ project, options, command, script, task, packages, isFlag
     );
   }
   return notes;
+}
+
+/** Libraries read these, so the project's code does not name them. */
+const LIBRARY_VARIABLE =
+  /^(PYTHON(HASHSEED|OPTIMIZE)|DO_NOT_TRACK|TZ|KERAS_BACKEND|CUBLAS_WORKSPACE_CONFIG|(MLFLOW|WANDB|JAX|XLA|DBT|DVC)_\w+|\w+_(OFFLINE|TELEMETRY))$/;
+/** These describe a machine, and a node has its own. */
+const MACHINE_VARIABLE =
+  /^(\w*PATH|HOME|USER|LOGNAME|(OLD)?PWD|SHELL|TERM|LANG|TMPDIR|HOSTNAME|DISPLAY|CI|VIRTUAL_ENV|CUDA_VISIBLE_DEVICES|\w+_THREADS|(SYNKTI|AWS|CONDA|XDG|LC|SSH)_\w+)$/;
+const READS_VARIABLE = /(?:\$[{(]?|\b(?:get)?env(?:iron|_var)?\b.{0,12}?\s*["':])([A-Z][A-Z\d_]+)\b/g;
+
+/** A program that has a default for such a variable succeeds with another result. The note never shows a value. */
+function shellVariableNotes({ project, command, task, isFlags }: Planned): string[] {
+  const namesIn = (text: string): string[] => [...text.matchAll(READS_VARIABLE)].map(([, name = '']) => name);
+  const read = new Set([
+    ...namesIn(command.join(' ')),
+    ...project.search((path, text) =>
+      /^[^.].*(\.(py|ipynb|r|sh|ya?ml|smk)|akefile)$/i.test(path) ? namesIn(text) : [],
+    ),
+  ]);
+  const given = { ...task.environment, ...task.each, ...secretsOfTask(task) };
+  const names = Object.keys(process.env)
+    .filter((name) => (read.has(name) || LIBRARY_VARIABLE.test(name)) && !MACHINE_VARIABLE.test(name))
+    .filter((name) => !(name in given) && !command.some((word) => word.startsWith(`${name}=`)))
+    .sort();
+  if (names.length === 0) return [];
+  const fix = isFlags ? '--env NAME, or --secret NAME for a credential' : 'env, or secrets for a credential';
+  return [
+    `the task does not get these variables of yours, which the program may read: ${several(names, 10)}. To pass one, use ${fix}.`,
+  ];
 }
 
 /** Programs such as MLflow store the absolute path of their folder at their first run. */

@@ -17,12 +17,21 @@ const names = listOf((field) => field.text(/^\w[\w.-]*$/, 'one name, such as "tr
 
 const READERS = {
   project: optional((field) => field.text(/./s, 'a folder such as ".."')),
-  resultsFrom: listOf(taskId),
+  // A shell completes the folder of the results, whose name is the ID.
+  resultsFrom: listOf((field) =>
+    taskId(
+      typeof field.json === 'string'
+        ? new Field(field.name, field.json.replace(/^(?:.*\/)?synkti-results\/([^/]+)\/?$/, '$1'))
+        : field,
+    ),
+  ),
   git: (field) => field.boolean(false),
   active: (field) => field.boolean(false),
   extra: names,
   group: names,
-  with: listOf((field) => field.text(/^[^\s-].*$/, 'a package such as "numpy<2" or "conda:ffmpeg"')),
+  with: listOf((field) =>
+    field.text(/^(?!.*(\.txt|pyproject\.toml|\.yml)$)[^\s-].*$/, 'a package such as "numpy<2" or "conda:ffmpeg"'),
+  ),
 } satisfies Readers;
 
 export interface RunOptions extends ReadBy<typeof READERS> {}

@@ -1,7 +1,7 @@
 import { chmodSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { readOnlyFiles } from '../../../../core/tasks/queue/data/writable-data.js';
 import { statePathOf } from '../../../../core/tasks/queue/files/result-layers.js';
 import type { Lease } from '../../../../core/tasks/queue/task.js';
@@ -41,6 +41,7 @@ it.each([
   ['../top.py', {}, /Use project="/],
   ['true', { git: true }, 'Cannot use --git'],
   ['true', { image: 'busybox', with: 'six' }, '--with does not apply to an image'],
+  ['true', { with: 'requirements.txt' }, '"with" must be a package'],
   ['true', { extra: 'a,b' }, '"extra" must be one name'],
 ])('refuses %s with %j', async (words, fields, text) => {
   const folder = join(folderWith({ 's/n.ipynb': '<<<<', 'top.py': '' }), 's');
@@ -69,6 +70,18 @@ it('copies the smallest files first, and counts a block for each', () => {
     [5_000],
     [],
   ]);
+});
+
+it('names the variables of the shell that the program would miss', async () => {
+  const env = { PATH: process.env.PATH, SEED: 'hidden', RATE: '1', GIVEN: '1', OTHER: '1', DO_NOT_TRACK: '1' };
+  const spy = vi.spyOn(process, 'env', 'get').mockReturnValue(env);
+  onTestFinished(() => spy.mockRestore());
+  const folder = folderWith({
+    'a.py': 'os.environ.get("SEED", 1), os.getenv("UNSET"), "OTHER"',
+    Makefile: '$(RATE) $(GIVEN) $(PATH)',
+  });
+  const notes = [...(await planRun({ folder, command: ['a.py'], fields: { env: { GIVEN: '2' } } })).submission.notes];
+  expect(notes).toEqual([expect.stringContaining('may read: DO_NOT_TRACK, RATE, SEED. ')]);
 });
 
 it('names a file that has the absolute path of the project', async () => {

@@ -43,6 +43,11 @@ export function versionNotes({ source, added, environment, activeAdvice }: Compa
     } else if (excluding !== undefined) different.push(`${name}${excluding.clauses} (you have ${here})`);
     else if (source?.locked === undefined) open.push(`${name} (you have ${here})`);
   }
+  const ofConda = source?.steps.conda?.packages;
+  // Without a version, conda takes the newest Python, whatever the node has.
+  if (environment?.python !== undefined && ofConda?.some((one) => /(^|::)python *=* *\d+\.\d/.test(one)) === false) {
+    open.unshift(`Python (you have ${environment.python})`);
+  }
   const parts = [
     ...(different.length === 0 ? [] : [`gets ${several(different, 8)}`]),
     ...(open.length === 0 ? [] : [`may get another version of ${several(open)}`]),
