@@ -59,10 +59,16 @@ export function commandNotes(planned: Planned): string[] {
 }
 
 /** Names the options that the command probably lacks. */
-function optionNotes({ project, options, command, script, task, packages, isFlags }: Planned): string[] {
+function optionNotes(planned: Planned): string[] {
+  const { project, options, command, script, task, packages, isFlags } = planned;
   const notes: string[] = [];
   const outer = options.project === undefined ? outerRoot(project) : undefined;
-  if (outer !== undefined) {
+  if (
+    outer !== undefined &&
+    !outsideNotes(planned)
+      .join()
+      .includes(changesWords({ project: outer }, isFlags))
+  ) {
     notes.push(
       `only this folder of your project is sent. If the program uses files above it, add ${changesWords({ project: outer }, isFlags)}`,
     );
