@@ -39,6 +39,10 @@ _FIELDS = (
     *("gpus", "gpu_memory", "gpu_models", "disk", "env", "secrets", "data", "setup", "setup_files", "priority"),
     *("project", "results_from", "git", "active", "extra", "group", "with_"),
 )
+_POOL_OPTIONS = {
+    "mp_context": "The nodes start the processes, so leave it out.",
+    "max_tasks_per_child": "Leave it out. To give each call a new process, use checkpoint=True.",
+}
 # With this much, the calls can use all vCPUs of a node that has 2 GiB for each.
 _MIB_PER_CPU = 1024
 
@@ -106,8 +110,10 @@ class Executor(concurrent.futures.Executor):
             project = Path(opened["project"]).resolve()
             files = SentFiles(project, Path(opened["archive"]), fields.get("data", []), opened_ns)
             os.unlink(opened["archive"])
-        except BaseException:
+        except BaseException as error:
             shutil.rmtree(spool)
+            if isinstance(error, UsageError):
+                error.args = (_with_keywords(str(error)),)
             raise
         if requirements and requirements != list(packages or ()):
             say(f"The packages get the versions of this program: {' '.join(requirements)}")
@@ -189,11 +195,7 @@ class Executor(concurrent.futures.Executor):
                 self._pack_initializer()
                 packed = scheduler.packer.add(fn, args, kwargs)
             except Exception as error:
-                with_note(
-                    error,
-                    "A call takes along its arguments, and what its function uses of your script. "
-                    "Create the object inside the function, or move its definition into a module of your project.",
-                )
+                with_note(error, _pickling_advice(error, self._initializer is not None))
                 raise
             names = self._pack_updates(packed.names | self._initial.names)
             if self._filters != warnings.filters:
@@ -229,7 +231,7 @@ class Executor(concurrent.futures.Executor):
     def _pack_initializer(self) -> None:
         """A pool starts its processes at the first `submit`, so the initializer can use what is defined by then."""
         if self._initializer is not None:
-            self._initial = self._scheduler.packer.add(*self._initializer, {})
+            self._initial = self._scheduler.packer.add_initializer(*self._initializer)
             if self._scheduler.work.is_named:
                 self._initial_fingerprint = fingerprint((self._initializer, self._initial.families))
             self._initializer, self._setup = None, self._setup._replace(initializer=self._initial.segments)
@@ -250,6 +252,31 @@ class Executor(concurrent.futures.Executor):
         work = self._scheduler.work
         is_needed = work.has_checkpoints or work.time_limit is not None
         return is_needed and not self._earlier.is_of_first_release(self._position)
+
+
+def _with_keywords(message: str) -> str:
+    """The command line's code spells the fields as a file of tasks does."""
+    for keyword in ("time_limit", *_FIELDS):
+        (field,) = task_fields({keyword: "."})
+        message = message.replace(f'"{field}"', f'"{keyword}"')
+    return message
+
+
+def _pickling_advice(error: Exception, is_initializer: bool) -> str:
+    if "through inheritance" in str(error):
+        return (
+            "Calls run on other machines, so they cannot share a Value, Lock, or Queue of multiprocessing. "
+            "Return the values from the calls, and combine them in your program."
+        )
+    if is_initializer:
+        return (
+            "The initializer takes along initargs, and what it uses of your script. "
+            "Create the object inside the initializer, and assign it to a global."
+        )
+    return (
+        "A call takes along its arguments, and what its function uses of your script. "
+        "Create the object inside the function, or move its definition into a module of your project."
+    )
 
 
 def _seconds(time_limit: object) -> float | None:
@@ -285,6 +312,8 @@ def _check(
     if initializer is not None and not callable(initializer):
         raise TypeError("initializer must be a callable")
     for key in fields.keys() - _FIELDS:
+        if key in _POOL_OPTIONS:
+            raise TypeError(f"Unlike a process pool, an Executor has no option {key}. {_POOL_OPTIONS[key]}")
         raise TypeError(
             f"An Executor has no option {key}. Of a task's fields, it has cpus, memory, time_limit, {', '.join(_FIELDS)}."
         )

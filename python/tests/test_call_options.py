@@ -128,6 +128,40 @@ def test_a_cache_lasts_until_its_function_or_globals_change(start):
     assert err.count("the global variable LAZY") == err.count("the cache of prepare") == 1
 
 
+def test_changes_of_the_caller_reach_caches_and_objects_of_the_initializer(start):
+    out, err = start("""
+        import dataclasses, functools, random, synkti
+        READ, FILLED, OWN = {"inner": [0]}, {}, random.Random()
+        ALIAS, KEYS = FILLED, FILLED.keys()
+        @dataclasses.dataclass(frozen=True)
+        class Loan:
+            def cost(self): return RATE
+        class Fee: pass
+        @functools.cache
+        def price(loan): return loan.cost()
+        @functools.cache
+        def fee(cls): return cls.amount
+        def start():
+            OWN.seed(1)
+            FILLED["n"] = -len(READ)
+        def work(): return price(Loan()), fee(Fee), READ["inner"][0], ALIAS["n"]
+        with synkti.Executor(1, local=True, initializer=start) as executor, executor._scheduler.admission:
+            futures = []
+            for RATE in (1, 2):
+                Fee.amount = READ["inner"][0] = FILLED["n"] = RATE
+                futures.append(executor.submit(work))
+            executor.submit(lambda: len(KEYS))
+        print([one.result() for one in futures])
+    """).communicate()
+    assert out == "[(1, 1, 1, -1), (2, 2, 2, -1)]\n", err
+    assert err.count("have changed ALIAS") == err.count("views of it") == 1 and "seed" not in err
+
+
+def test_an_error_spells_an_option_as_python_does(project):
+    with pytest.raises(synkti.UsageError, match="time_limit"):
+        synkti.Executor(local=True, time_limit="soon")
+
+
 def test_warnings_notes_and_source_lines_reach_the_caller(start):
     script = r"""
         import linecache, synkti, warnings

@@ -61,7 +61,9 @@ def test_modules_name_files_too_and_other_changes_get_one_note(submit, caplog):
         for name in ("params.json", "other.txt", "large.bin"):
             Path(name).write_text(text)
         assert submit(sys.modules["outer"].read) == {"params.json": text.encode()}
-    assert len(caplog.messages) == 1 and "content of: other.txt, large.bin\n" in caplog.text
+    unnamed, fixed = caplog.messages
+    assert "Until a call names a changed file, calls get the earlier content of: other.txt\n" in unnamed
+    assert "Calls still get the earlier content of: large.bin\n" in fixed
 
 
 def test_an_edited_module_is_sent_only_after_its_reload(submit, caplog):

@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 
 from .._bridge import say
 from .formats import PACK, Segment
+from .initial import Numbers
 from .pickling import CallPickler, families
 
 # A node downloads whole packs, so a full one takes no further call.
@@ -50,6 +51,7 @@ class Packer:
         self._file = self.path(0).open("wb")
         self._known: dict[bytes, Segment] = {}
         self._repeated: deque[tuple[bytes, bytes]] = deque(maxlen=4)
+        self._numbers = Numbers()
         # These belong to the call that is being pickled.
         self._segments: list[Segment] = []
         self._packs: set[int] = set()
@@ -59,13 +61,17 @@ class Packer:
     def path(self, pack: int) -> Path:
         return self._folder / f"{pack}{PACK}"
 
+    def add_initializer(self, function: Callable[..., Any], args: Sequence[Any]) -> Packed:
+        self._numbers = Numbers(function, args)
+        return self.add(function, args, {})
+
     def add(self, function: Callable[..., Any], args: Sequence[Any], kwargs: Mapping[str, Any]) -> Packed:
         def dump(first_classes: list[type]) -> CallPickler:
             self._begin(self._max_packs)
             pickler = CallPickler(self)
             for part in ((first_classes, function), (len(args), list(kwargs)), *args, *kwargs.values()):
                 pickler.dump(part)
-            pickler.dump((pickler.classes, pickler.functions))
+            pickler.dump((pickler.classes, pickler.functions, *self._numbers.find(pickler)))
             return pickler
 
         with self._lock:
@@ -102,6 +108,7 @@ class Packer:
         with self._lock:
             self._file.close()
             self._known.clear()
+            self._numbers = Numbers()
             self._repeated.clear()
 
     def write(self, data: bytes | bytearray | pickle.PickleBuffer) -> None:

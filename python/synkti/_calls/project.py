@@ -19,8 +19,10 @@ PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
 
 def node_files() -> dict[str, str]:
     """Returns what a task imports to run calls. A pickle loads only with the cloudpickle that wrote it."""
-    names = "__init__ fingerprint formats pace pickling process script settings task worker".split()
-    ours = [Path(__file__).with_name(f"{name}.py") for name in names]
+    names = (
+        "__init__ caches fingerprint formats initial links pace pickling process script settings snapshots task worker"
+    )
+    ours = [Path(__file__).with_name(f"{name}.py") for name in names.split()]
     theirs = sorted(Path(cloudpickle.__file__).parent.glob("*.py"))
     return {
         **{f"synkti/_calls/{path.name}": path.read_text("utf-8") for path in ours},

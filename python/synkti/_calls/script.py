@@ -1,7 +1,8 @@
 """Stands for the caller's script, which does not run on the node.
 
 A worker process has one dict of globals for the script, as the process of a pool has. Each call overwrites the variables
-that it uses with their values at `submit`. Only what the initializer has set, and the caches of `functools`, last longer.
+that it uses with their values at `submit`. Only what the initializer has set or can reach (initial.py), and the
+caches of `functools` (caches.py), last longer.
 
 cloudpickle's pickles name the functions that rebuild definitions, so those names are stable. The loaders here put
 functions of their own in their place.
@@ -13,19 +14,21 @@ import contextlib
 import enum
 import functools
 import hashlib
-import operator
 import os
 import pickle
 import types
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from typing import IO, Any, NamedTuple
 
 from cloudpickle.cloudpickle import _DYNAMIC_CLASS_TRACKER_BY_ID
 
-from .formats import NAMESPACE, cached
-from .pickling import ScriptPickler, cell_contents, global_names, is_definition, is_reserved
+from .caches import Cache, Caches
+from .formats import NAMESPACE, cached, set_enum_state
+from .initial import InitialObjects, named_functions
+from .links import Objects, enum_namespaces, members, own_values, reach, replaced, set_own_values
+from .pickling import global_names, is_reserved
+from .snapshots import DigestPickler, StatePickler
 
 _ABSENT = object()
 
@@ -37,46 +40,8 @@ class LoadedCall(NamedTuple):
     # The caller knows its classes by these.
     tokens: dict[type, str]
     functions: list[types.FunctionType]
-
-
-@dataclass
-class Cache:
-    wrapper: Any
-    # The digest of the function and its globals for which the entries are valid.
-    digest: bytes | None = None
-
-
-class _Guard:
-    """Stands for a cached function until its first use in a call, which may have changed its globals by then.
-
-    A lasting wrapper would slow a recursive function down, and halve the depth that it can reach.
-    """
-
-    def __init__(self, cache: Cache, check: Callable[[Cache], None]) -> None:
-        self._cache, self._check = cache, check
-        self._is_set = self._swap(cache.wrapper, self)
-
-    def _swap(self, old: object, new: object) -> bool:
-        function = self._cache.wrapper.__wrapped__
-        if is_there := function.__globals__.get(function.__name__) is old:
-            function.__globals__[function.__name__] = new
-        return is_there
-
-    def remove(self) -> None:
-        self._swap(self, self._cache.wrapper)
-        self._is_set = False
-
-    def __call__(self, /, *args: Any, **kwargs: Any) -> Any:
-        if self._is_set:
-            self._check(self._cache)
-            self.remove()
-        return self._cache.wrapper(*args, **kwargs)
-
-    def __getattr__(self, name: str) -> Any:
-        return getattr(self._cache.wrapper, name)
-
-    def __reduce__(self) -> Any:
-        return operator.getitem, ([self._cache.wrapper], 0)
+    # The objects that the initializer can reach too, by the numbers that the caller has given them.
+    numbered: dict[int, Any]
 
 
 class Script:
@@ -87,9 +52,11 @@ class Script:
         self.kept: defaultdict[int, set[str]] = defaultdict(set)
         # Each call brings new copies of its functions, so the attributes that the initializer gave them are kept here.
         self.attributes: dict[types.CodeType, dict[str, Any]] = {}
-        self.caches: dict[tuple[Any, ...], Cache] = {}
+        self.caches = Caches(self)
+        self.initial = InitialObjects({})
+        # A text can be a sentinel too. These are the variables' texts that the initializer or a cache holds.
+        self.texts: dict[str, str] = {}
         # These belong to the call that was loaded last.
-        self.used_caches: list[Cache] = []
         self.classes: set[type] = set()
         self.codes: dict[types.CodeType, int] = {}
         self._initializer: LoadedCall | None = None
@@ -102,16 +69,78 @@ class Script:
         (_, function), (count, names) = loader.load(), loader.load()
         args = [loader.load() for _ in range(count)]
         kwargs = {name: loader.load() for name in names}
-        classes, functions = loader.load()
+        classes, functions, numbered, viewed = loader.load()
+        self.initial.check_views(viewed, self._note)
         self.classes = {*classes.values(), *(self._initializer.tokens if self._initializer else ())}
-        self._define([*classes.values(), *functions])
-        self._renew_caches(loader.cached_functions)
         tokens = {cls: token for token, cls in classes.items()}
         if self._initializer is not None:
             tokens = {**{cls: f"initializer {token}" for cls, token in self._initializer.tokens.items()}, **tokens}
+        call = LoadedCall(function, args, kwargs, tokens, functions, numbered)
+        self.caches.copies = {id(one): one for one in loader.memo.copy().values()} if loader.cached_functions else {}
         # The loader is part of a cycle, and must not keep the arguments alive after the call.
         loader.memo.clear()
-        return LoadedCall(function, args, kwargs, tokens, functions)
+        if self._initializer is not None and numbered:
+            call = self._link_to_initializer(call, loader)
+        for one in loader.functions:
+            vars(one).update(self.attributes.get(one.__code__, {}))
+        self._define([*classes.values(), *call.functions])
+        if held := self.caches.renew(loader.cached_functions) | self._earlier_texts(loader):
+            parts: list[Any] = [call.function, call.args, call.kwargs, call.functions]
+            self._link(held, loader, parts)
+            call = LoadedCall(parts[0], parts[1], parts[2], tokens, parts[3], numbered)
+            self._define(call.functions)
+        return call
+
+    def _link_to_initializer(self, call: LoadedCall, loader: _CallLoader) -> LoadedCall:
+        earlier, disputed = self.initial.match(call.numbered)
+        for owner, name in loader.variables.values() if disputed else ():
+            if disputed.keys() & reach(members(owner).get(name)).keys():
+                self._note(
+                    f"Both the initializer and your program have changed {name}, and calls get the initializer's version.\n"
+                    "To send your change, pass it as an argument."
+                )
+        self._link(earlier, loader, [])
+
+        def linked(one: Any) -> Any:
+            # A pool sends functions by name, and all other arguments as copies.
+            return earlier.get(id(one), one) if type(one) is types.FunctionType else one
+
+        return call._replace(
+            function=linked(call.function),
+            args=list(map(linked, call.args)),
+            kwargs={name: linked(one) for name, one in call.kwargs.items()},
+            functions=list(map(linked, call.functions)),
+        )
+
+    def _link(self, earlier: Objects, loader: _CallLoader, parts: list[Any]) -> None:
+        """Puts the earlier objects into the variables and functions that a call has brought, and into the parts."""
+        variables = [(owner, name) for owner, name in loader.variables.values() if name in members(owner)]
+        functions = [*loader.functions, *(self.caches.all[key].wrapper.__wrapped__ for key in loader.cached_functions)]
+        root = [members(owner)[name] for owner, name in variables], list(map(own_values, functions)), parts
+        # What lasts must not be rebuilt, even if it holds one of the copies.
+        values, owned, parts[:] = replaced(root, earlier, self.initial.objects)
+        for (owner, name), value in zip(variables, values):
+            if isinstance(owner, dict):
+                owner[name] = value
+            elif vars(owner)[name] is not value:
+                setattr(owner, name, value)
+        for function, own in zip(functions, owned):
+            set_own_values(function, own)
+
+    def _earlier_texts(self, loader: _CallLoader) -> Objects:
+        values = [members(owner).get(name) for owner, name in loader.variables.values()] if self.texts else []
+        return {id(one): self.texts[one] for one in values if type(one) is str and self.texts.get(one, one) is not one}
+
+    def variables(self) -> list[tuple[Any, str, Any]]:
+        owners = [*self.namespaces.values(), *self.classes]
+        return [(owner, name, one) for owner in owners for name, one in members(owner).items() if not is_reserved(name)]
+
+    def hold(self, roots: list[Any], ends: set[int]) -> Objects:
+        """Returns the objects behind something that lasts, and lets the texts of variables among them last too."""
+        texts = {id(one): one for *_, one in self.variables() if type(one) is str}
+        found = reach(roots, ends, texts)
+        self.texts.update((one, one) for key, one in texts.items() if key in found)
+        return found
 
     def _define(self, definitions: list[Any]) -> None:
         """Lets a call pickle the script's functions and classes, as a pool of its own does, and find files beside it."""
@@ -122,37 +151,18 @@ class Script:
             if file.startswith(self._callers_folder + os.sep) and not file.startswith(self._folder + os.sep):
                 one.__globals__["__file__"] = self._folder + file.removeprefix(self._callers_folder)
 
-    def _renew_caches(self, functions: dict[tuple[Any, ...], types.FunctionType]) -> None:
-        # The model of an earlier definition must not stay in memory.
-        names = {name for name, *_ in functions}
-        self.caches = {key: one for key, one in self.caches.items() if key in functions or key[0] not in names}
-        self.used_caches = [self.caches[key] for key in functions]
-        for key, new in functions.items():
-            old = self.caches[key].wrapper.__wrapped__
-            for name in ("__defaults__", "__kwdefaults__", "__annotations__", "__dict__"):
-                setattr(old, name, getattr(new, name))
-            for ours, theirs in zip(old.__closure__ or (), new.__closure__ or ()):
-                for content in cell_contents(theirs):
-                    ours.cell_contents = content
-        for cache in self.used_caches:
-            self._check(cache)
-
-    def _check(self, cache: Cache) -> None:
-        digest = self.digest(cache.wrapper)
-        if digest is None or digest != cache.digest:
-            cache.wrapper.cache_clear()
-        cache.digest = digest
-
     def initialize(self, call: LoadedCall) -> None:
         """Runs the initializer, and remembers which variables it has assigned or changed in place."""
-        owners: list[Any] = [*self.namespaces.values(), *call.tokens, *call.functions]
+        owners: list[Any] = [*self.namespaces.values(), *call.tokens, *enum_namespaces(call.tokens), *call.functions]
 
         def variables() -> list[tuple[Any, str, Any]]:
-            members = [(one, list((one if isinstance(one, dict) else vars(one)).items())) for one in owners]
-            return [(one, name, value) for one, items in members for name, value in items if not is_reserved(name)]
+            listed = [(one, list(members(one).items())) for one in owners]
+            return [(one, name, value) for one, items in listed for name, value in items if not is_reserved(name)]
 
         before = {(id(one), name): (value, self.digest(value, with_code=False)) for one, name, value in variables()}
+        self.initial = InitialObjects(call.numbered)
         call.function(*call.args)
+        self.initial.find_changes()
         for owner, name, value in variables():
             old, digest = before.get((id(owner), name), (_ABSENT, None))
             if value is old and self.digest(value, with_code=False) == digest:
@@ -161,39 +171,33 @@ class Script:
                 self.attributes.setdefault(owner.__code__, {})[name] = value
             else:
                 self.kept[id(owner)].add(name)
-        function = getattr(call.function, "func", call.function)
-        if isinstance(function, types.FunctionType):
+        for function in named_functions(call.function):
             # It can have assigned the value that a variable had already.
             self.kept[id(function.__globals__)] |= global_names(function.__code__, "STORE_GLOBAL")
-        for cache in self.used_caches:
-            cache.digest = self.digest(cache.wrapper)
         self._initializer = call
+        kept = [one for owner, name, one in self.variables() if name in self.kept.get(id(owner), ())]
+        self.hold([*kept, *self.initial.objects.values()], set())
+        for cache in self.caches.used:
+            self.caches.examine(cache, has_missed=True)
 
     @contextlib.contextmanager
     def watching(self, call: LoadedCall) -> Iterator[None]:
         """Drops the caches whose globals the call changes, and tells the user when it loads something in vain."""
-        misses = [(cache.wrapper.cache_info().misses, cache.digest) for cache in self.used_caches]
         empty = {
             name: one.__globals__
             for one in call.functions
             for name in global_names(one.__code__)
-            if _is_empty(one.__globals__.get(name)) and name not in self.kept.get(id(one.__globals__), ())
+            if _is_empty(one.__globals__.get(name))
+            and name not in self.kept.get(id(one.__globals__), ())
+            and id(one.__globals__.get(name)) not in self.initial.objects
         }
-        guards = [_Guard(cache, self._check) for cache in self.used_caches if cache.wrapper.cache_info().currsize]
-        yield
-        for guard in guards:
-            guard.remove()
-        for cache, (count, digest) in zip(self.used_caches, misses):
-            has_missed = cache.wrapper.cache_info().misses != count
-            if cache.digest != digest or (has_missed and self.digest(cache.wrapper) != digest):
-                # The next call gets the variables as they were, so the function has to change them again.
-                cache.digest = None
-                self._note_filling(f"the cache of {cache.wrapper.__wrapped__.__name__}, whose globals it changes,")
+        with self.caches.watching():
+            yield
         for name, namespace in empty.items():
             if not _is_empty(namespace.get(name)):
-                self._note_filling(f"the global variable {name}")
+                self.note_filling(f"the global variable {name}")
 
-    def _note_filling(self, what: str) -> None:
+    def note_filling(self, what: str) -> None:
         self._fillings[what] += 1
         if self._fillings[what] == 2:
             self._note(
@@ -203,16 +207,26 @@ class Script:
 
     def digest(self, value: Any, with_code: bool = True) -> bytes | None:
         """Shows whether a value has changed within this process. It is None if the value cannot be pickled."""
+        return self.survey(value, with_code)[0]
+
+    def survey(
+        self, value: Any, with_code: bool = True, with_globals: bool = True
+    ) -> tuple[bytes | None, dict[int, Any]]:
+        """Returns the digest, and its objects by their places, which correspond between values with equal digests.
+
+        The place -1 has a list of what the digest leaves out, because the initializer has set it.
+        """
         hasher = hashlib.sha256()
         file = types.SimpleNamespace(write=lambda data: hasher.update(pickle.PickleBuffer(data).raw()))
+        pickler = DigestPickler(file, self, with_code, with_globals)
         try:
-            _DigestPickler(file, self, with_code).dump(value)
+            pickler.dump(value)
         except Exception:
-            return None
-        return hasher.digest()
+            return None, {}
+        return hasher.digest(), {-1: pickler.omitted, **dict(pickler.memo.copy().values())}
 
     def dump_state(self, value: Any, file: IO[bytes]) -> None:
-        _StatePickler(file, self).dump(value)
+        StatePickler(file, self).dump(value)
 
     def load_state(self, file: IO[bytes]) -> Any:
         loader = _StateLoader(file, self)
@@ -228,45 +242,6 @@ class Script:
 
 def _is_empty(value: object) -> bool:
     return value is None or (type(value) is dict and not value)
-
-
-class _StatePickler(ScriptPickler):
-    """Leaves out what the initializer has set, because the next process runs it again."""
-
-    def __init__(self, file: Any, script: Script) -> None:
-        super().__init__(file)
-        self._script = script
-
-    def namespace_token(self, namespace: dict[str, Any]) -> int | None:
-        return next((token for token, one in self._script.namespaces.items() if one is namespace), None)
-
-    def reducer_override(self, value: Any) -> Any:
-        reduced = super().reducer_override(value)
-        if is_definition(value, reduced):
-            attributes, slots, *_ = reduced[2]
-            if isinstance(value, type):
-                self._script.without_kept(value, attributes)
-            else:
-                used = self._script.without_kept(value.__globals__, slots["__globals__"])
-                used.update({name: one._cache.wrapper for name, one in used.items() if type(one) is _Guard})
-                kept = self._script.attributes.get(value.__code__, {})
-                own = {name: one for name, one in attributes.items() if name not in kept}
-                return *reduced[:2], (own, slots), *reduced[3:]
-        return reduced
-
-
-class _DigestPickler(_StatePickler):
-    def __init__(self, file: Any, script: Script, with_code: bool) -> None:
-        super().__init__(file, script)
-        self._with_code = with_code
-
-    def persistent_id(self, value: Any) -> int | None:
-        # A pickle would show which equal texts are one object, and that differs between two loads.
-        if type(value) is str:
-            return hash(value)
-        if type(value) is types.CodeType:
-            return self._script.codes.setdefault(value, len(self._script.codes))
-        return None if self._with_code or not isinstance(value, (type, types.FunctionType)) else id(value)
 
 
 class _Loader(pickle.Unpickler):
@@ -293,19 +268,32 @@ class _CallLoader(_Loader):
     def __init__(self, file: IO[bytes], script: Script) -> None:
         super().__init__(file, script)
         self.cached_functions: dict[tuple[Any, ...], types.FunctionType] = {}
+        self.functions: list[types.FunctionType] = []
+        # The globals and class attributes that the call has set, with their namespace or class.
+        self.variables: dict[tuple[int, str], tuple[Any, str]] = {}
+
+    def _receive(self, owner: object, variables: dict[str, Any]) -> dict[str, Any]:
+        for name in self._script.without_kept(owner, variables):
+            self.variables[id(owner), name] = owner, name
+        return variables
 
     def find_class(self, module: str, name: str) -> Any:
         found = super().find_class(module, name)
-        return self._cached if found is cached else found
+        return self._cached if found is cached else self._set_enum_state if found is set_enum_state else found
+
+    def _set_enum_state(self, cls: Any, state: Any) -> None:
+        for name, attributes in state[3].items():
+            self._receive(vars(cls[name]), attributes)
+        set_enum_state(cls, state)
 
     def _cached(self, function: Any, options: dict[str, Any], token: int) -> Any:
         if not isinstance(function, types.FunctionType):
             return cached(function, options)
         key = (function.__code__.co_name, token, function.__code__, id(function.__globals__), *options.values())
         self.cached_functions[key] = function
-        if key not in self._script.caches:
-            self._script.caches[key] = Cache(cached(function, options))
-        return self._script.caches[key].wrapper
+        if key not in self._script.caches.all:
+            self._script.caches.all[key] = Cache(cached(function, options))
+        return self._script.caches.all[key].wrapper
 
     def _make_function(self, make: Any, code: types.CodeType, namespace: dict[str, Any], *rest: Any) -> Any:
         token = namespace.get(NAMESPACE)
@@ -313,15 +301,15 @@ class _CallLoader(_Loader):
 
     def _function_setstate(self, set_state: Any, function: types.FunctionType, state: Any) -> None:
         namespace, script = function.__globals__, self._script
-        sent = script.without_kept(namespace, state[1]["__globals__"])
+        sent = self._receive(namespace, state[1]["__globals__"])
+        self.functions.append(function)
         # An earlier call can have created a variable that the caller lacks.
         for name in global_names(function.__code__).difference(sent, script.kept.get(id(namespace), ())):
             namespace.pop(name, None)
         set_state(function, state)
-        vars(function).update(script.attributes.get(function.__code__, {}))
 
     def _class_setstate(self, set_state: Any, cls: type, state: Any) -> None:
-        set_state(cls, (self._script.without_kept(cls, state[0]), state[1]))
+        set_state(cls, (self._receive(cls, state[0]), state[1]))
 
 
 class _StateLoader(_Loader):

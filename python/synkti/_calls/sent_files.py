@@ -218,14 +218,26 @@ class SentFiles:
         return False
 
     def _note(self, files: list[SentFile]) -> None:
-        if paths := [file.path for file in files if not file.is_noted]:
-            more = f", and {len(paths) - 20} more" if len(paths) > 20 else ""
+        groups = defaultdict(list)
+        for file in files:
+            if not file.is_noted:
+                groups[self._can_update(file)].append(file.path)
+        for can_update, paths in groups.items():
+            listed = ", ".join(paths[:20]) + (f", and {len(paths) - 20} more" if len(paths) > 20 else "")
             say(
-                f"Calls still get the earlier content of: {', '.join(paths[:20])}{more}\n"
+                f"Until a call names a changed file, calls get the earlier content of: {listed}\n"
+                "If a call computes such a name, pass it as an argument. If none reads the file, add it to .synktiignore."
+                if can_update
+                else f"Calls still get the earlier content of: {listed}\n"
                 "If they need the change, reload the module or open a new Executor. Otherwise, add the file to .synktiignore."
             )
         for file in files:
             file.is_noted = True
+
+    def _can_update(self, file: SentFile) -> bool:
+        stamp = self._stamp(file.path)
+        is_fixed = file.content is None or file in self._imported or file.appends >= MAX_APPENDS
+        return not is_fixed and stamp is not None and stamp[1] <= MAX_BYTES
 
     def _stamp(self, path: str) -> _Stamp | None:
         try:

@@ -27,6 +27,7 @@ import cloudpickle
 
 from .. import checkpoint
 from .formats import ATOMS, Kind, ListedCall, Segment, Wave, callers_class, record_bytes
+from .initial import named_functions
 from .pickling import uses_name
 from .process import CALL_START, FILLS_CACHE, ITEM_START, Link
 from .script import LoadedCall, Script
@@ -100,6 +101,7 @@ class Worker:
         try:
             call = self._load(self._wave["initializer"])
             before = dict(variables_of(self._modules))
+            states = random_states()
             self._script.initialize(call)
         except BaseException as error:
             self._send(
@@ -111,8 +113,13 @@ class Worker:
         after = settings_of(same, self._project, self._wave["compared"])
         self._settings = {name: one for name, one in self._settings.items() if after.get(name, [None])[0] == one[0]}
         self._modules.update(modules_in(self._project))
-        code = getattr(call.function, "__code__", None)
-        if code and (uses_name(code, "seed") or uses_name(code, "manual_seed")):
+        codes = [one.__code__ for one in named_functions(call.function)]
+        names_seed = any(uses_name(code, name) for code in codes for name in ("seed", "manual_seed"))
+        # A module that the initializer has imported has no earlier state, so only its name can show that it was meant.
+        if names_seed and any(
+            state != states[name] if name in states else any(uses_name(code, name.split(".")[-1]) for code in codes)
+            for name, state in random_states().items()
+        ):
             self._note(
                 "Each call gets new random seeds, so a seed of the initializer does not last. Set it in the call."
             )
@@ -132,7 +139,7 @@ class Worker:
             call = self._load(segments)
         except BaseException as error:
             return Kind.RAISED, exception_bytes(error, {}, "The call cannot be loaded on the node.")
-        self._link.status[FILLS_CACHE] = float(bool(self._script.used_caches))
+        self._link.status[FILLS_CACHE] = float(bool(self._script.caches.used))
         self._link.status[CALL_START] = time.monotonic()
         with self._script.watching(call):
             if first_item is None:
@@ -240,6 +247,12 @@ def reseed() -> None:
     for name, arguments in _SEEDS.items():
         if seed := getattr(sys.modules.get(name), "seed", None):
             seed(*arguments())
+
+
+def random_states() -> dict[str, bytes]:
+    getters = {"random": "getstate", "numpy.random": "get_state", "torch": "initial_seed"}
+    found = {name: getattr(sys.modules.get(name), getter, None) for name, getter in getters.items()}
+    return {name: pickle.dumps(get()) for name, get in found.items() if get}
 
 
 # Without an argument, the first two take several times as long as a trivial item of a chunk.

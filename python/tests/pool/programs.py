@@ -92,12 +92,14 @@ def checkpoints_with_keys(make):
 
 
 FLOW = {"rate": 0}
-VALVE = None
+VALVE, PIPES = None, []
+PLANT = {"pipes": PIPES}
 
 
 def open_valve():
     global VALVE
     VALVE = threading.Lock()
+    PIPES.append(threading.Lock())
 
 
 @dataclasses.dataclass(slots=True)
@@ -107,7 +109,7 @@ class Tank:
     fillings = 0
 
     def fill(self):
-        with VALVE:
+        with VALVE, PLANT["pipes"][0]:
             self.level += FLOW["rate"] + 100 * self.flow["rate"]
         Tank.fillings += 1
 
