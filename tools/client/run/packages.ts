@@ -10,7 +10,7 @@ import { OWN_FOLDER } from '../tasks/run-layout.js';
 import { Correctable } from './correction.js';
 import { fromEnvironment, indexLines } from './dependencies/active.js';
 import { type Additions, readAdditions, withConda } from './dependencies/additions.js';
-import { unlistedModules, unlistedNotes, versionNotes } from './dependencies/comparison.js';
+import { importedPackages, unlistedModules, unlistedNotes, versionNotes } from './dependencies/comparison.js';
 import { condaName } from './dependencies/conda.js';
 import { activeEnvironment, type Environment, textAt } from './dependencies/environment.js';
 import { fromRequirements, refuseUndeclared, selectionFlags } from './dependencies/pyproject.js';
@@ -119,7 +119,11 @@ export async function planPackages(project: Project, wanted: Wanted, given: Tabl
     unlisted,
     notes: [
       ...(readsFiles
-        ? [...unusedNotes(found, script), ...unlistedNotes(unlisted, script, compared), ...versionNotes(compared)]
+        ? [
+            ...unusedNotes(found, script),
+            ...unlistedNotes(unlisted, script, compared),
+            ...versionNotes(compared, importedPackages(project, script, compared)),
+          ]
         : []),
       ...(source?.notes ?? []),
       ...setup.notes,
@@ -162,7 +166,7 @@ function planSetup(
   const locals = [...new Set(paths)].flatMap((path) => (project.has(path) ? [] : (readPackage(project, path) ?? [])));
   const seesAll = isBuilt || source?.isDynamic === true || locals.length > 0;
   const build = isBuilt && {
-    name: own.name,
+    name: own.name ?? ownName(folder),
     version: taggedVersion(project),
     arguments: [
       ...(source.lacksWorkspace ? ['--no-sources'] : []),

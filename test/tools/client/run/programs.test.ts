@@ -2,6 +2,7 @@ import { chmodSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { unzip } from '../../../../aws/zip.js';
 import { readOnlyFiles } from '../../../../core/tasks/queue/data/writable-data.js';
 import { statePathOf } from '../../../../core/tasks/queue/files/result-layers.js';
 import type { Lease } from '../../../../core/tasks/queue/task.js';
@@ -84,6 +85,18 @@ it('names the variables of the shell that the program would miss', async () => {
   expect(notes).toEqual([expect.stringContaining('may read: DO_NOT_TRACK, RATE, SEED. ')]);
 });
 
+it.each([
+  ['uv run a.py', 'uv sync', true],
+  ['make', 'uv run a.py', true],
+  ['make', 'uv run a.py; .venv/bin/python b.py', false],
+  ['make', 'python a.py', false],
+])("decides whether uv gets the task's environment for %s with %s", async (words, Makefile, isGiven) => {
+  const folder = folderWith({ 'pyproject.toml': '', Makefile });
+  const { folders } = (await planRun({ folder, command: words.split(' ') })).submission;
+  const script = folders.flatMap(({ body }) => unzip(body)).find(({ path }) => path.endsWith('project.sh'));
+  expect(String(script?.bytes).includes('UV_PROJECT_ENVIRONMENT')).toBe(isGiven);
+});
+
 it('names a file that has the absolute path of the project', async () => {
   const folder = folderWith({ 'meta.txt': 'file://ROOT/runs', 'other.txt': 'ROOT-2', 'a.log': 'ROOT' });
   expect([...(await planRun({ folder, command: ['true'] })).submission.notes].join()).toContain(
@@ -97,6 +110,7 @@ it.each([
   ['pytest: not found. Real nodes lack the Python packages of this machine.', {}, { with: ['pytest'] }],
   ['Rscript: command not found', {}, { with: ['conda:r-base', 'conda:r-mass', 'conda:r-zoo'] }],
   ['tool: command not found', {}, { command: ['./tool', 'x'] }],
+  ["env: 'luigi': No such file or directory", {}, { project: expect.any(String) }],
   ['pyhton: command not found', {}, null],
   ['sh: 1: ffmpeg: not found', { setup: 'true' }, null],
   ["KeyError: 'API_TOKEN'", {}, null],
@@ -107,7 +121,10 @@ it.each([
     { project: expect.any(String) },
   ],
 ])('answers %s with %j', async (tail, fields, changes) => {
-  const folder = join(folderWith({ 's/tool': '', 's/a.R': 'library("MASS"); zoo::x; stats::lm # library(old)' }), 's');
+  const folder = join(
+    folderWith({ 'luigi/__init__.py': '', 's/tool': '', 's/a.R': 'library("MASS"); zoo::x; stats::lm # library(old)' }),
+    's',
+  );
   const plan = await planRun({ folder, command: ['tool', 'x'], fields });
   const found = await diagnose({ ...plan, env: { API_TOKEN: '1' } }, { state: 'failed', tail: `${tail}\n` } as Lease);
   expect(found?.changes).toEqual(changes);

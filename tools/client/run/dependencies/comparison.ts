@@ -8,6 +8,8 @@ import { isOurs } from './requirements.js';
 import { optionText, type Source } from './source.js';
 import { contradicts, packageName, parseRequirement, publicVersion } from './versions.js';
 
+const MAX_SCRIPTS = 50;
+
 export interface Compared {
   readonly source: Source | null;
   /** The requirements of options. */
@@ -18,9 +20,28 @@ export interface Compared {
   readonly activeAdvice: string;
 }
 
+/** Only a build tells the dependencies of a setup.py, so the packages that the script imports stand in for them. */
+export function importedPackages(
+  project: Project,
+  script: string | undefined,
+  { source, environment }: Compared,
+): string[] {
+  if (source?.isDynamic !== true || environment === null) return [];
+  const scripts =
+    script === undefined
+      ? project.selection.files.map(({ path }) => path).filter((path) => /(?<!\bsetup)\.py$/.test(path))
+      : [script];
+  return foreignImports(project, scripts.slice(0, MAX_SCRIPTS)).flatMap(
+    (module) => providerOf(environment, module)?.name ?? [],
+  );
+}
+
 /** Only the node learns which version an open requirement gets, so the note can only say that it is open. */
-export function versionNotes({ source, added, environment, activeAdvice }: Compared): string[] {
-  const requirements = (source?.direct ?? []).map(parseRequirement);
+export function versionNotes(
+  { source, added, environment, activeAdvice }: Compared,
+  imported: readonly string[],
+): string[] {
+  const requirements = [...(source?.direct ?? []), ...imported].map(parseRequirement);
   const [different, open]: [string[], string[]] = [[], []];
   for (const name of new Set(requirements.map((one) => one.name))) {
     const here = publicVersion(environment?.packages.get(name)?.version ?? '');

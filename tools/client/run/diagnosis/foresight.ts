@@ -25,7 +25,9 @@ const scriptsOf = ({ wanted: { script } }: Run): string[] => (script === undefin
 
 function looksAbove(run: Run): boolean {
   const { project, task } = run;
-  const { files, unsent } = followImports(project, scriptsOf(run));
+  const { files } = followImports(project, scriptsOf(run));
+  // A command such as `make` does not tell which files run.
+  const { unsent } = followImports(project, files.length > 0 ? files : project.selection.files.map(({ path }) => path));
   const folders = outerFolders(project).flatMap((folder) => [folder, join(folder, 'src')]);
   return (
     LEADS_UP.test(commandOf(task).join(' ')) ||

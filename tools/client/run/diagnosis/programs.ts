@@ -1,7 +1,9 @@
 /** Explains a failure for lack of a program, or of a package of R. */
-import { posix } from 'node:path';
+import { existsSync } from 'node:fs';
+import { join, posix } from 'node:path';
 import { commandOf } from '../../tasks/run-layout.js';
 import type { Project } from '../project.js';
+import { outerFolders } from '../surroundings.js';
 import { couldUseActive, lastMatch, type Rule, takesPackages, USE_ACTIVE } from './failure.js';
 
 const sameNames = (names: string, prefix = ''): [string, string][] =>
@@ -79,6 +81,14 @@ export const missingProgram: Rule = (failure) => {
   const lacks = `The task lacks ${ofR === undefined ? `the program ${name}` : `the R package ${ofR}`}`;
   if (!takesPackages(failure))
     return { cause: `${lacks}. Add it to your ${wanted.hasSetup ? 'setup' : 'image'}.`, changes: null };
+  // The package of that name in an index would not be the user's version.
+  const own = [project.root, ...outerFolders(project)].find((folder) =>
+    [name, `src/${name}`].some((path) => existsSync(join(folder, path, '__init__.py'))),
+  );
+  if (own !== undefined) {
+    const changes = own !== project.root ? { project: own } : couldUseActive(failure, name) ? USE_ACTIVE : null;
+    return { cause: `${lacks}, which belongs to your own package in ${own}.`, changes };
+  }
   if (couldUseActive(failure, name))
     return { cause: `${lacks}. Your active environment has ${name}.`, changes: USE_ACTIVE };
   const isR = /^R(script)?$/.test(name);
