@@ -39,7 +39,7 @@ export function withStatusLine(write: (text: string) => Promise<void>) {
   let shown = '';
   const showStatus = (line: string): void => {
     // A line that wraps could not be removed.
-    if (line !== shown) writeOver(line.slice(0, (process.stderr.columns || 80) - 1));
+    if (line !== shown) writeOver(line.slice(0, (process.stderr.columns > 0 ? process.stderr.columns : 80) - 1));
     shown = line;
   };
   const clearing =

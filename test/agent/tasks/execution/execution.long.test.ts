@@ -178,7 +178,6 @@ describe('execution', () => {
       writeFileSync(join(stateDir, name), '#!/bin/sh\nexit 1\n', { mode: 0o755 });
     vi.stubEnv('PATH', `${stateDir}:${process.env.PATH}`);
     const users = createTaskUsers([70_002]);
-    const workdir = { sha256: '', bytes: 1, setup: 'true' };
     const downloader = {
       readText: async () => '',
       downloadChunks: async () => {},
@@ -186,12 +185,10 @@ describe('execution', () => {
         writeFileSync(path, zip([{ path: 'a', bytes: Buffer.from('a') }])),
     };
     const [folder, scratch] = [newRoot(), newRoot()];
-    const { signal } = new AbortController();
-    const acquire: Parameters<typeof prepareWorkdir>[1] = (_, fill) =>
-      fill({ folder, scratch, signal, freeUpSpace: async () => {} }).then(() => folder);
-    await expect(prepareWorkdir({ workdir, downloader, users, environment: {} }, acquire, scratch)).rejects.toThrow(
-      'CAP_CHOWN',
-    );
+    const target = { folder, scratch, signal: new AbortController().signal, freeUpSpace: async () => {} };
+    const options = { workdir: { sha256: '', bytes: 1, setup: 'true' }, downloader, users, environment: {} };
+    const prepared = prepareWorkdir(options, (_, fill) => fill(target).then(() => folder), scratch);
+    await expect(prepared).rejects.toThrow('CAP_CHOWN');
     vi.unstubAllEnvs();
     expect(await Promise.race([users.acquire(), 'no free user'])).toBe(70_002);
     for (const path of [folder, scratch]) rmSync(path, { recursive: true });
