@@ -44,26 +44,22 @@ describe('times', () => {
     ['--checkpoint .', 2090],
     ['--setup true', 2020],
     ['--setup true --setup-file b', 2020],
-  ])(
-    'keep one order across the project and its data with "%s" in %i',
-    async (flags, year) => {
-      lab.write({ a: '', b: '', 'data/c': '', 'data/d': '' });
-      for (const [id, order] of Object.entries({ x: 'b data/d a data/c', y: 'data/c a data/d b' })) {
-        age(order, year);
-        const { out, said } = await run(
-          id,
-          ...flags.split(' ').filter(Boolean),
-          '--data',
-          'job/data',
-          'sh',
-          '-c',
-          ': > new; ls -tr a b new data/*',
-        );
-        expect(out, said).toBe(`${order} new `.replaceAll(' ', '\n'));
-      }
-    },
-    30_000,
-  );
+  ])('keep one order across the project and its data with "%s" in %i', async (flags, year) => {
+    lab.write({ a: '', b: '', 'data/c': '', 'data/d': '' });
+    for (const [id, order] of Object.entries({ x: 'b data/d a data/c', y: 'data/c a data/d b' })) {
+      age(order, year);
+      const { out, said } = await run(
+        id,
+        ...flags.split(' ').filter(Boolean),
+        '--data',
+        'job/data',
+        'sh',
+        '-c',
+        ': > new; ls -tr a b new data/*',
+      );
+      expect(out, said).toBe(`${order} new `.replaceAll(' ', '\n'));
+    }
+  });
 
   it('let make repeat only what an edit has outdated, also a folder', async () => {
     lab.write({ Makefile: 'all: a b out\na b out: code\n\techo $@', code: '', a: '', b: '', 'out/x': '' });
@@ -98,7 +94,7 @@ describe('times', () => {
     });
     lab.write({ a: 'edited' });
     expect(await submit('0-4')).toMatchObject({ code: 2, said: expect.stringContaining('Changed: a ') });
-  }, 40_000);
+  });
 
   it('count an edit as new in a continued task, although the old task has saved after it', async () => {
     lab.write({ code: '1' });
@@ -106,7 +102,7 @@ describe('times', () => {
     lab.write({ code: '2' });
     age('code');
     expect((await run('b', '--continue', 'a', 'ls', '-t', 'ckpt/result', 'code')).out).toBe('code\nckpt/result\n');
-  }, 30_000);
+  });
 });
 
 const PIPELINE = {
@@ -125,7 +121,6 @@ describe('data', () => {
       expect(resultsOf('a')).toEqual({ 'data/processed/b': 'new' });
       expect((await run('b', '--data', 'job/data', 'cat', 'data/processed/b')).out).toBe('old\n');
     },
-    30_000,
   );
 
   it('can contain the output', async () => {
@@ -152,7 +147,7 @@ describe('data', () => {
     expect(advice.at(-1), said).toContain('job/data/raw');
     expect(await lab.synkti(...(advice.at(-1) ?? []))).toMatchObject({ code: 0 });
     expect(resultsOf('a-v2')).toMatchObject({ '0/data/processed/b': 'new' });
-  }, 60_000);
+  });
 });
 
 describe('--project', () => {
@@ -169,7 +164,7 @@ describe('--project', () => {
     expect((await run('e', '--results-from', 'synkti-results/a/', 'cat', 'my scripts/here')).out).toBe('2\n');
     const { advice } = await runIn('job/my scripts', 'f', '--results-from', 'c', 'cat', '../out/model');
     expect((await lab.synkti(...(advice.at(-1) ?? []))).out).toBe('1\n');
-  }, 40_000);
+  });
 });
 
 describe('--results-from', () => {
@@ -194,7 +189,7 @@ describe('--results-from', () => {
       'local\n',
       expect.stringMatching(/use --results-from two .*has your model, and not/),
     ]);
-  }, 40_000);
+  });
 
   it.each([[[]], [['--checkpoint', '.']], [['--checkpoint', 'ckpt']]])(
     'carries the state only to the same script with %j',
@@ -212,7 +207,6 @@ describe('--results-from', () => {
       const other = await run('three', ...flags, '--results-from', 'two', 'b.py');
       expect([other.out, other.said]).toEqual(['0\n', expect.stringContaining('ran another script')]);
     },
-    40_000,
   );
 });
 
@@ -278,7 +272,7 @@ it('puts the values of a sweep into whole arguments, also when one member contin
     code: 2,
     said: expect.stringContaining('such as a-0'),
   });
-}, 30_000);
+});
 
 const READS = (path: string) => `from pathlib import Path\nprint((${path}).read_text())`;
 const ADVISED: Record<string, [files: Files, folder: string, command: string, env?: Record<string, string>]> = {
@@ -338,7 +332,6 @@ it.each(Object.entries(ADVISED))(
     for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
     expect([second.code, second.out], first.said + second.said).toEqual([0, sh(command, join('job', folder))]);
   },
-  30_000,
 );
 
 it.each([
@@ -378,4 +371,4 @@ it('refuses on a cluster of 0.7.0 what its nodes would ignore', async () => {
     });
   }
   expect(existsSync(join(lab.directory, 'synkti-results/b'))).toBe(false);
-}, 30_000);
+});
