@@ -15,7 +15,9 @@ const MAX_PAGES = 2;
 
 export function expectFollowUp(state: WorkerState, finished: TaskSpec): void {
   const { queue } = state;
-  if (finished.output !== CALL_OUTCOMES || queue.candidates.length > 0 || queue.lastFullPoll.pages > MAX_PAGES) return;
+  // With the option `project`, the folder lies below the root.
+  const hasCalls = finished.output?.endsWith(CALL_OUTCOMES) === true;
+  if (!hasCalls || queue.candidates.length > 0 || queue.lastFullPoll.pages > MAX_PAGES) return;
   queue.followUp = { array: withoutIndex(finished.id), sinceMs: state.nowMs };
   queue.emptyPolls = 0;
   queue.nextPollMs = earliest(queue.nextPollMs, nextFollowUpPollMs(state));
