@@ -108,8 +108,12 @@ const CHECKS: Readonly<Record<Check, (node: NodeView, row: Replacement, facts: F
   failure: (node, { reason }, { nodes, spec, release }) => {
     // Only an update would try that version again, unless there is no other.
     const countsTrials = reason === 'update' || hasOnlyFailedVersion(spec, release ?? null);
+    // While S3 is down, two callers can fill one slot, and the earlier generation can come last.
+    const hasRaced = ({ launchTimeMs }: NodeView): boolean =>
+      launchTimeMs < node.launchTimeMs && node.launchTimeMs - launchTimeMs < spec.policy.bootTimeoutMs;
     const isFailure = (other: NodeView): boolean =>
       generationOf(other) > generationOf(node) &&
+      !hasRaced(other) &&
       !isHolder(other) &&
       !isReclaimed(other) &&
       (countsTrials || other.trial == null);
