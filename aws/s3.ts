@@ -24,7 +24,7 @@ import { classify, isNotFound } from './errors.js';
 const MAX_SLOT_RECORD_BYTES = 4_096;
 /** A size record has about 200 bytes, and a few more for each removed slot. */
 const MAX_SIZE_BYTES = 131_072;
-/** A release record has the workloads of two specs, of at most 8 KiB each, and a few lines of a log. */
+/** A release record has the workloads of seven specs, of at most 8 KiB each, and a few lines of a log. */
 const MAX_RELEASE_BYTES = 262_144;
 
 /** `maxSockets` limits the number of simultaneous requests. */

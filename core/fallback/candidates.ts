@@ -2,12 +2,13 @@
 import type { NodeView } from '../cloud/calls.js';
 import { isMachineCurrent } from '../release/drift.js';
 import type { ReleaseRecord } from '../release/record.js';
+import { leavesFirst } from '../release/rollout.js';
 import { provenSpec } from '../release/versions.js';
 import { isLargerThanAsked } from '../sizes/node-sizes.js';
 import { findFailedZones } from '../slots/pool-facts.js';
 import { balancesZones, zonesOf } from '../slots/pools.js';
 import { DISTRUST_MS } from '../spec/obstacles.js';
-import { isTemplateCurrent, workloadsDigest } from '../spec/revision.js';
+import { isTemplateCurrent, revisionWith, workloadsDigest } from '../spec/revision.js';
 import type { Spec } from '../spec/spec.js';
 import { MINUTE_MS } from '../units.js';
 import type { ClusterState } from './action.js';
@@ -60,12 +61,14 @@ export function nodesInAvoidedZones({ spec, live, release, specChangedMs }: Cand
  * Agents that are too old to parse the spec of a newer Synkti release cannot update themselves. Agents of every release
  * drain as soon as a newer node serves in their slot, so the reconciler only has to launch that node.
  */
-export function outdatedNodes({ spec, live, wallMs, specChangedMs }: CandidateFacts): Candidate[] {
+export function outdatedNodes({ spec, live, release = null, wallMs, specChangedMs }: CandidateFacts): Candidate[] {
   const dueMs = specChangedMs + AGENT_HEAD_START_MS;
   const hasOldTemplate = ({ templateVersion = null, templateDigest }: NodeView): boolean =>
     templateVersion !== null && !isTemplateCurrent({ templateVersion, templateDigest }, spec.launch);
   const outdated = wallMs < dueMs ? [] : live.filter(hasOldTemplate);
-  return outdated.sort(lowestSlotFirst).map((node) => ({ node, dueMs }));
+  const rank = ({ templateVersion = null, templateDigest, workloads }: NodeView): number =>
+    Number(!leavesFirst(revisionWith({ templateVersion, templateDigest }, workloads ?? ''), spec, release));
+  return outdated.sort((a, b) => rank(a) - rank(b) || lowestSlotFirst(a, b)).map((node) => ({ node, dueMs }));
 }
 
 export function onDemandNodes({ spec, live, wallMs }: CandidateFacts): Candidate[] {

@@ -11,10 +11,12 @@ import { call, now, pause, type Script } from '../cloud/script.js';
 import { invariant } from '../invariant.js';
 import { NODE_TIMINGS } from '../node/timings.js';
 import { isMachineCurrent } from '../release/drift.js';
-import { type ReleaseRecord, releaseIn, releaseState, type Trial } from '../release/record.js';
-import { describeRollout, isWatched, type RolloutSummary } from '../release/rollout.js';
+import { isProofOf, lastTrial, type ReleaseRecord, releaseIn, releaseState, type Trial } from '../release/record.js';
+import { describeRollout, type RolloutSummary } from '../release/rollout.js';
 import { failedBoots, isBootOverdue, isLiveNode, isServing } from '../slots/nodes.js';
-import { workloadsDigest } from '../spec/revision.js';
+import { deployedSpecVersion } from '../spec/commands.js';
+import { isWatched } from '../spec/deployment.js';
+import { isCurrent, workloadsDigest } from '../spec/revision.js';
 import { isPaused, type Spec } from '../spec/spec.js';
 import { countText, elapsedText } from '../text/format.js';
 import { printable } from '../text/printable.js';
@@ -68,6 +70,7 @@ const specPollMs = ({ gossip }: Spec): number => NODE_TIMINGS[gossip.preset].spe
 export function* awaitProof({ cluster, stackId, untilMs }: WaitOptions): Script<Verdict> {
   let lastBusyMs = (yield* now()).nowMs;
   let specChangedMs: WallMs | null = null;
+  let specVersion: number | null = null;
   let rolling: Verdict | null = null;
   for (;;) {
     if ((yield* isDeploying(stackId)) === false) return { state: 'untried', text: ROLLED_BACK };
@@ -79,7 +82,8 @@ export function* awaitProof({ cluster, stackId, untilMs }: WaitOptions): Script<
       // Keep the first value, because the snapshot's time also moves whenever the cluster scales.
       specChangedMs ??= snapshot.value.specChangedMs;
       const facts = { ...snapshot.value, specChangedMs, record: releaseIn(stored.value) };
-      verdict = judgeVersion(facts, nowMs - lastBusyMs, wallMs);
+      specVersion ??= deployedSpecVersion(facts.spec);
+      verdict = recordedFailure(facts, specVersion) ?? judgeVersion(facts, nowMs - lastBusyMs, wallMs);
       rolling = verdict.state === 'rolling' ? verdict : null;
     } else if (rolling !== null) {
       // An outage must not fail a version that has proved itself.
@@ -109,19 +113,33 @@ interface ReleaseFacts extends ClusterSnapshot {
 /** How long agents get to launch a node with the new version, or to report on it, counted in polls of the spec. */
 const GRACE_IN_SPEC_POLLS = 10;
 
+/**
+ * Finds a failure of this deployment, even if a command has given the version another try, or the nodes have left.
+ * @param specVersion the version of the spec that the deployment has written
+ */
+function recordedFailure({ spec, record }: ReleaseFacts, specVersion: number): Verdict | null {
+  const trial = lastTrial(spec, record);
+  const isOwn =
+    trial?.hasFailed && trial.specVersion >= Math.min(specVersion, spec.version) && isCurrent(trial.revision, spec);
+  if (!isOwn || isProofOf(spec, record?.proven)) return null;
+  const { text, log } = describeTrialProblem(trial);
+  const rollout = describeRollout(spec, record);
+  if (rollout?.phase !== 'failed' || rollout.isPast) return { state: 'failed', text, log };
+  return { state: 'failed', isLate: true, text: text + unusedAlarmsText(rollout), log };
+}
+
+const NO_NODES = 'The cluster has no nodes, so none has run this version.';
+const CUT_SHORT = 'The cluster has scaled to zero, so the version is judged when it runs again.';
+
 /** @param idleMs how long the cluster has had no live node with the version, and no node that is booting or draining */
 function judgeVersion(facts: ReleaseFacts, idleMs: number, wallMs: WallMs): Verdict {
   const { spec } = facts;
-  if (spec.desired === 0) return { state: 'untried', text: 'The cluster has no nodes, so none has run this version.' };
   const release = releaseState(spec, facts.record);
   const last = describeRollout(spec, facts.record);
   const rollout = last?.isPast === false ? last : null;
+  if (spec.desired === 0)
+    return { state: 'untried', text: rollout && rollout.phase !== 'baked' ? CUT_SHORT : NO_NODES };
   if (release.state === 'proven') return judgeRollout(rollout, release.version.instanceId);
-  if (release.state === 'failed') {
-    const { text, log } = describeTrialProblem(release.trial);
-    if (rollout?.phase !== 'failed') return { state: 'failed', text, log };
-    return { state: 'failed', isLate: true, text: text + unusedAlarmsText(rollout), log };
-  }
   if (isPaused(spec.policy, wallMs)) {
     return {
       state: 'untried',

@@ -3,10 +3,11 @@
  * (core/release/versions.ts), except that functions never write the release record.
  */
 
-import { call, type Script } from '../cloud/script.js';
-import { formerVersion, type ReleaseRecord, releaseIn } from '../release/record.js';
-import { newestSpec, prefersNewest, provenSpec } from '../release/versions.js';
-import { findNodes, inSlot } from '../slots/nodes.js';
+import { call, now, type Script } from '../cloud/script.js';
+import { lastFailedStart, withFailedStarts } from '../release/fallback.js';
+import { formerVersion, type ProvenVersion, type ReleaseRecord, releaseIn } from '../release/record.js';
+import { newestSpec, prefersNewest, provenSpec, wasLaunchedWith } from '../release/versions.js';
+import { failedStarts, findNodes, inSlot } from '../slots/nodes.js';
 import type { Spec } from '../spec/spec.js';
 
 /**
@@ -42,7 +43,15 @@ export function* readLaunchSpecs(spec: Spec): Script<LaunchSpecs> {
 
   const newest = newestSpec(spec, record);
   const listing = yield* call(findNodes(spec));
-  const forSlot = (slot: number): Spec =>
-    prefersNewest(spec, record, listing.ok ? inSlot(slot, listing.value) : []) ? newest : proven;
+  const { wallMs } = yield* now();
+  const forSlot = (slot: number): Spec => {
+    const nodes = listing.ok ? inSlot(slot, listing.value) : [];
+    if (prefersNewest(spec, record, nodes)) return newest;
+    // If no agent runs, only EC2 knows that a fallback does not boot.
+    const failedMs = (version: ProvenVersion) =>
+      failedStarts(nodes).find((node) => wasLaunchedWith(node, version))?.launchTimeMs;
+    const noted = record && withFailedStarts(record, (version) => lastFailedStart(version, failedMs(version), wallMs));
+    return noted === null ? proven : provenSpec(spec, noted);
+  };
   return { forSlot, proven, newest };
 }

@@ -2,9 +2,12 @@
  * Decides which alarms judge a rollout. The first row that applies to a firing alarm gives it its role:
  *
  *     nothing served at the start, and it fires within ten minutes   ignored: it is about the outage that the version may fix
- *     it has fired without a break since it failed a rollout         deferred: it must have cleared when the bake time ends
+ *     it began before the start, while a rejected version ran        deferred: it must have cleared when the bake time ends
  *     it was firing at the start                                     ignored: the version cannot be its cause
  *     any other                                                      it fails the rollout
+ *
+ * A version whose bake time was cut short returns in a rollback or in a start from zero, and either can have alarms
+ * of its own. So the alarms of the first and the last row are deferred for it.
  *
  * An alarm keeps its role if it clears, because the former version still serves, and can make it fire again.
  */
@@ -23,10 +26,17 @@ function roleOf({ name, isFiring, sinceMs }: AlarmView, rollout: Rollout): Role 
   if (rollout.deferredAlarms?.includes(name)) return 'deferred';
   if (rollout.ignoredAlarms.includes(name)) return 'earlier';
   if (!isFiring) return 'counts';
-  const { startedMs, isInOutage = false, failedBy = [] } = rollout;
-  if (sinceMs > startedMs) return isInOutage && sinceMs <= startedMs + OUTAGE_ALARM_MS ? 'outage' : 'counts';
-  const hasFailedRollout = failedBy.some((failure) => failure.name === name && sinceMs <= failure.atMs);
-  return hasFailedRollout && !isInOutage ? 'deferred' : 'earlier';
+  const { startedMs, resumedMs, isInOutage = false, failedBy = [], rejectedRuns = [] } = rollout;
+  if (sinceMs > startedMs && resumedMs !== undefined) return 'deferred';
+  if (sinceMs > startedMs) return isAboutOutage(sinceMs, rollout) ? 'outage' : 'counts';
+  const isOfRejected =
+    failedBy.some((failure) => failure.name === name && sinceMs <= failure.atMs) ||
+    rejectedRuns.some(({ fromMs, untilMs = startedMs }) => fromMs < sinceMs && sinceMs <= untilMs);
+  return isOfRejected && !isInOutage ? 'deferred' : 'earlier';
+}
+
+function isAboutOutage(sinceMs: number, { startedMs, resumedMs = startedMs, isInOutage = false }: Rollout): boolean {
+  return isInOutage && sinceMs <= resumedMs + OUTAGE_ALARM_MS;
 }
 
 const LISTS = ['ignoredAlarms', 'outageAlarms', 'deferredAlarms', 'firingAlarms', 'missingAlarms'] as const;
@@ -59,8 +69,8 @@ export const failingAlarms = (found: readonly AlarmView[], rollout: Rollout, isB
   });
 
 /** No other version serves in the bake time, so only this one can make an alarm fire again. */
-const isNewInBakeTime = ({ sinceMs }: AlarmView, { bakingSinceMs }: Rollout): boolean =>
-  bakingSinceMs !== undefined && sinceMs > bakingSinceMs;
+const isNewInBakeTime = ({ sinceMs }: AlarmView, rollout: Rollout): boolean =>
+  rollout.bakingSinceMs !== undefined && sinceMs > rollout.bakingSinceMs && !isAboutOutage(sinceMs, rollout);
 
 export function alarmReason({ name, sinceMs, reason }: AlarmView, { startedMs }: Rollout): string {
   if (sinceMs > startedMs) return `The alarm ${name} fired. ${reason}`.trimEnd();

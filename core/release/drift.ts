@@ -19,6 +19,7 @@ import {
 } from '../spec/revision.js';
 import type { Spec } from '../spec/spec.js';
 import type { ProvenVersion, ReleaseRecord } from './record.js';
+import { acceptedVersions } from './verdicts.js';
 
 interface LaunchedNode extends Place {
   readonly templateVersion?: number | null | undefined;
@@ -35,9 +36,6 @@ function standingDigest(node: LaunchedNode, spec: Spec, versions: readonly Prove
   return standsFor?.templateDigest ?? templateDigest;
 }
 
-const provenVersions = (record: ReleaseRecord | null): ProvenVersion[] =>
-  [record?.proven, record?.previous].flatMap((version) => version ?? []);
-
 /** @param own the workloads that the node runs */
 export function standingRevision(
   node: LaunchedNode,
@@ -45,7 +43,7 @@ export function standingRevision(
   spec: Spec,
   record: ReleaseRecord | null,
 ): string {
-  const versions = provenVersions(record).filter(({ revision }) => digestOf(revision) === workloadsDigest(own));
+  const versions = acceptedVersions(record).filter(({ revision }) => digestOf(revision) === workloadsDigest(own));
   const templateDigest = standingDigest(node, spec, versions);
   const revision = revisionOf({ templateVersion: node.templateVersion ?? null, templateDigest }, own);
   return hasPool(spec.launch, node) ? revision : displaced(revision, node);
@@ -59,5 +57,5 @@ export function isMachineCurrent(node: LaunchedNode, spec: Spec, record: Release
   const { templateVersion = null, templateDigest } = node;
   if (!isTemplateCurrent({ templateVersion, templateDigest }, spec.launch) || !hasPool(spec.launch, node)) return false;
   if (record === undefined || templateVersion === spec.launch.templateVersion) return true;
-  return standingDigest(node, spec, provenVersions(record)) === spec.launch.templateDigest;
+  return standingDigest(node, spec, acceptedVersions(record)) === spec.launch.templateDigest;
 }

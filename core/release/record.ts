@@ -9,48 +9,19 @@
 import { cachedForLast } from '../cached.js';
 import { FORMAT } from '../formats.js';
 import type { Result } from '../result.js';
+import { deployedSpecVersion } from '../spec/commands.js';
 import { type Field, optional, orNull, read } from '../spec/field.js';
-import { hasPool, isCurrent, rememberDigest } from '../spec/revision.js';
-import { LAUNCH, POOL, type PoolSpec, type RootVolumeSpec, type Spec } from '../spec/spec.js';
-import { readWorkload } from '../spec/workloads.js';
+import { isCurrent } from '../spec/revision.js';
+import { POOL, type Spec } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
+import { fallbacksOf } from './fallback.js';
+import { isProofOf, type ProvenVersion, type VersionHistory, versionIn } from './proven-version.js';
 import { line, name, type Rollout, rolloutIn, specVersion, time } from './rollout-format.js';
+
+export { isProofOf, type ProvenVersion, type Subnet, workloadsOf } from './proven-version.js';
 
 /** The key is in the folder of the slot records, which have the same writers and readers. */
 export const RELEASE_KEY = 'slots/release.json';
-
-/** A version that has proved itself, with all that is needed to launch it again. */
-export interface ProvenVersion {
-  /** See spec/revision.ts. */
-  readonly revision: string;
-  readonly templateId: string;
-  readonly templateVersion: number;
-  readonly templateDigest: string | null;
-  /** The root volume of its template. This is absent if its spec did not describe it. */
-  readonly rootVolume?: RootVolumeSpec;
-  /** The instance types that fit its machine image. */
-  readonly instanceTypes: readonly string[];
-  /** The subnets of the spec at that time. Absent: unknown. */
-  readonly subnets?: readonly Subnet[];
-  /** The pool of the node that proved it. A spec without this pool needs a new proof. Absent: unknown. */
-  readonly pool?: Omit<PoolSpec, 'zone'>;
-  /** The workloads as the spec stored them, so that their digest stays the same. */
-  readonly workloads: unknown;
-  /**
-   * True if the cluster has scaled to zero since a node last served with it. A deployment in that time tried nothing,
-   * and may have removed what this version needs. So the spec's version goes first: see versions.ts.
-   */
-  readonly isDormant?: boolean;
-  /** True if the spec returned to this version from the one in `previous`: see rollout.ts. */
-  readonly isRollback?: boolean;
-  /** True if the spec has left this version for the one in `previous`. If it comes back, it needs a new rollout. */
-  readonly isRolledBack?: boolean;
-  /** The node that proved it, and when. */
-  readonly instanceId: string;
-  readonly atMs: WallMs;
-}
-
-export type Subnet = Omit<PoolSpec, 'instanceType'>;
 
 /** Why a version has not proved itself. */
 export interface Trial {
@@ -79,11 +50,7 @@ interface FirstFailure {
   readonly zone: string;
 }
 
-export interface ReleaseRecord {
-  /** The last version that proved itself; null: there is none to return to. */
-  readonly proven: ProvenVersion | null;
-  /** The one before, for nodes that were launched with it and boot after the proof. */
-  readonly previous: ProvenVersion | null;
+export interface ReleaseRecord extends VersionHistory {
   readonly trial: Trial | null;
   /** The zones in which no node may start. Absent: none. */
   readonly avoidedZones?: readonly string[];
@@ -115,11 +82,18 @@ export type ReleaseState =
  */
 export function releaseState(spec: Spec, record: ReleaseRecord | null): ReleaseState {
   const proven = record?.proven ?? null;
-  const last = lastTrial(spec, record);
   if (proven !== null && isProofOf(spec, proven)) return { state: 'proven', version: proven };
   const former = formerVersion(spec, record);
-  const trial = last !== null && last.specVersion >= spec.version && isCurrent(last.revision, spec) ? last : null;
+  const trial = currentTrial(spec, record);
   return trial?.hasFailed ? { state: 'failed', trial, former } : { state: 'pending', trial, former };
+}
+
+/** Any change of the spec repeats a trial, which does no harm. A failed rollout waits for the next deployment. */
+function currentTrial(spec: Spec, record: ReleaseRecord | null): Trial | null {
+  const trial = lastTrial(spec, record);
+  if (trial === null || !isCurrent(trial.revision, spec)) return null;
+  const isLate = record?.rollout?.result === 'failed' && record.rollout.endedMs === trial.atMs;
+  return trial.specVersion >= (isLate ? deployedSpecVersion(spec) : spec.version) ? trial : null;
 }
 
 /** The record's trial, unless its `specVersion` counts the changes of a parameter that has since been deleted. */
@@ -128,21 +102,15 @@ export function lastTrial({ version, changedMs = 0 }: Spec, record: ReleaseRecor
   return trial !== null && trial.specVersion > version && trial.atMs < changedMs ? null : trial;
 }
 
-/** True if a version is that of the spec, and proved itself in one of its pools. */
-export const isProofOf = (spec: Spec, version: ProvenVersion | null | undefined): boolean =>
-  version != null &&
-  isCurrent(version.revision, spec) &&
-  (version.pool === undefined || hasPool(spec.launch, version.pool));
-
-/**
- * The last version that worked, while the version of the spec has not proved itself; otherwise null. No role may launch
- * a template that a deployment has replaced.
- */
-export function formerVersion(spec: Spec, record: ReleaseRecord | null): ProvenVersion | null {
-  const proven = record?.proven ?? null;
-  if (proven === null || proven.templateId !== spec.launch.templateId) return null;
-  return isProofOf(spec, proven) ? null : proven;
+/** The versions that can replace lost nodes while the version of the spec has not proved itself: see fallback.ts. */
+export function fallbackVersions(spec: Spec, record: ReleaseRecord | null): readonly ProvenVersion[] {
+  const trial = currentTrial(spec, record);
+  return fallbacksOf(spec, record, trial !== null && (trial.hasFailed || trial.firstFailure !== undefined));
 }
+
+/** The one that does so now, or null if new nodes get the version of the spec. */
+export const formerVersion = (spec: Spec, record: ReleaseRecord | null): ProvenVersion | null =>
+  fallbackVersions(spec, record)[0] ?? null;
 
 export const releaseText = (record: ReleaseRecord): string =>
   JSON.stringify({ format: FORMAT.releaseRecord, ...record });
@@ -155,24 +123,15 @@ export function releaseIn(stored: { readonly text: string } | null): ReleaseReco
   return parsed?.ok ? parsed.value : null;
 }
 
-/** The workloads of a version in a record that {@link parseRelease} has checked. */
-export function workloadsOf({ workloads: stored }: ProvenVersion): Spec['workloads'] {
-  const parsed = read('workloads', JSON.stringify(stored), workloadsIn);
-  if (!parsed.ok) throw new Error(parsed.error);
-  rememberDigest(parsed.value, stored);
-  return parsed.value;
-}
-
 export const MAX_LOG_LINES = 20;
-
-const workloadsIn = (field: Field): Spec['workloads'] => field.list(0, 20).map(readWorkload);
 
 function recordIn(field: Field): ReleaseRecord {
   field.format(FORMAT.releaseRecord);
   return {
-    ...field.rest('format', 'avoidedZones', 'brokenSubnets', 'rollout'),
+    ...field.rest('format', 'avoidedZones', 'brokenSubnets', 'rollout', 'earlier'),
     ...field.fields({
       rollout: optional(rolloutIn),
+      earlier: optional((list) => list.list(0, 100).map(versionIn)),
       avoidedZones: optional((zones) => zones.list(0, 100).map(POOL.zone)),
       brokenSubnets: optional((list) =>
         list.list(0, 300).map((one) => one.fields({ subnetId: POOL.subnetId, specVersion })),
@@ -181,30 +140,6 @@ function recordIn(field: Field): ReleaseRecord {
     proven: orNull(versionIn)(field.at('proven')),
     previous: orNull(versionIn)(field.at('previous')),
     trial: orNull(trialIn)(field.at('trial')),
-  };
-}
-
-function versionIn(field: Field): ProvenVersion {
-  workloadsIn(field.at('workloads'));
-  const { instanceType, zone, subnetId } = POOL;
-  return {
-    ...field.rest('subnets', 'pool', 'isDormant', 'isRollback', 'isRolledBack', 'rootVolume'),
-    ...field.fields({
-      rootVolume: LAUNCH.rootVolume,
-      subnets: optional((subnets) => subnets.list(1, 300).map((subnet) => subnet.fields({ zone, subnetId }))),
-      isDormant: optional((flag) => flag.boolean(false)),
-      isRollback: optional((flag) => flag.boolean(false)),
-      isRolledBack: optional((flag) => flag.boolean(false)),
-      pool: optional((pool) => pool.fields({ instanceType, subnetId })),
-    }),
-    revision: name(field.at('revision')),
-    templateId: LAUNCH.templateId(field.at('templateId')),
-    templateVersion: LAUNCH.templateVersion(field.at('templateVersion')),
-    templateDigest: LAUNCH.templateDigest(field.at('templateDigest')) ?? null,
-    instanceTypes: field.at('instanceTypes').list(1, 300).map(POOL.instanceType),
-    workloads: field.at('workloads').json ?? [],
-    instanceId: name(field.at('instanceId')),
-    atMs: time(field.at('atMs')),
   };
 }
 

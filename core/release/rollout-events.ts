@@ -1,13 +1,21 @@
 /** The transitions between the states of a rollout (rollout.ts). No other file changes a rollout. */
 import type { AlarmView } from '../cloud/calls.js';
 import { mustExist } from '../invariant.js';
-import { wantedRevision } from '../spec/revision.js';
+import { isCurrent, wantedRevision } from '../spec/revision.js';
 import type { Spec } from '../spec/spec.js';
 import { type WallMs, wallMs } from '../time.js';
 import { type AlarmLists, failuresByAlarms } from './alarms.js';
-import { isProofOf, type ReleaseRecord, type Trial } from './record.js';
-import { currentRollout, isRollback } from './rollout.js';
+import { isProofOf, type ProvenVersion, type ReleaseRecord, type Trial } from './record.js';
+import { currentRollout } from './rollout.js';
 import type { NodeFailure, Rollout } from './rollout-format.js';
+import {
+  deployedVersion,
+  isRejected,
+  standingVersion,
+  unstoredVerdicts,
+  verdictsOf,
+  withVerdicts,
+} from './verdicts.js';
 
 export interface Start {
   readonly type: 'started';
@@ -21,24 +29,46 @@ export type RolloutEvent =
   | { readonly type: 'alarms-read'; readonly lists: Partial<AlarmLists> }
   | { readonly type: 'alarms-unreadable'; readonly error: string }
   | { readonly type: 'node-failed'; readonly failures: readonly NodeFailure[]; readonly restartsBakeTime: boolean }
-  | { readonly type: 'serves-everywhere' | 'outdated-node-found' | 'baked' | 'dropped' }
+  | { readonly type: 'observed'; readonly untilMs: WallMs; readonly gapMs: number }
+  | { readonly type: 'rejected-nodes-gone' | 'serves-everywhere' | 'outdated-node-found' | 'baked' | 'dropped' }
   | { readonly type: 'failed'; readonly trial: Trial; readonly alarms: readonly AlarmView[] }
   /** The spec has another version. */
   | { readonly type: 'left' };
 
+const MAX_REJECTED_RUNS = 10;
+
+export const hasRejectedRun = (rollout: Rollout | undefined): boolean =>
+  rollout?.rejectedRuns?.some(({ untilMs }) => untilMs === undefined) ?? false;
+
+const withRejectedRun = (rollout: Rollout, fromMs: WallMs): Rollout => ({
+  ...rollout,
+  rejectedRuns: [...(rollout.rejectedRuns ?? []), { fromMs }].slice(-MAX_REJECTED_RUNS),
+});
+
+/** Stores the verdicts that follow from the spec, so that they outlast it. Returns null if there are no new ones. */
+export function withNewVerdicts(spec: Spec, record: ReleaseRecord, nowMs: WallMs): ReleaseRecord | null {
+  const oldest = unstoredVerdicts(spec, record).at(-1);
+  if (oldest === undefined) return null;
+  const rollout =
+    isRejected(oldest) && record.rollout && withRejectedRun(record.rollout, oldest.deployedMs ?? oldest.atMs);
+  return { ...withVerdicts(spec, record, nowMs), ...(rollout && { rollout }) };
+}
+
 export function advanceRollout(spec: Spec, record: ReleaseRecord, event: RolloutEvent, nowMs: WallMs): ReleaseRecord {
-  const { rollout, proven, previous } = record;
-  const to = (next: Rollout, more: Partial<ReleaseRecord> | false = false): ReleaseRecord => ({
-    ...record,
-    ...more,
+  const { rollout } = record;
+  const to = (next: Rollout, verdict?: Pick<ProvenVersion, 'verdict' | 'isRollback'>): ReleaseRecord => ({
+    ...(verdict && isProofOf(spec, record.proven) ? withVerdicts(spec, record, nowMs, verdict) : record),
     rollout: { ...next, specVersion: spec.version },
   });
   if (event.type === 'started') {
-    const isReturning = proven !== null && isProofOf(spec, proven);
-    return to(newRollout(spec, record, event, nowMs), isReturning && { proven: { ...proven, isRolledBack: false } });
+    const wasRolledBack = deployedVersion(spec, record)?.verdict === 'rolled-back';
+    return to(
+      newRollout(spec, record, event, nowMs),
+      wasRolledBack ? { verdict: 'baking', isRollback: false } : undefined,
+    );
   }
   if (!mustExist(rollout, 'Only a rollout that has started has other events.')) return record;
-  const { bakingSinceMs: _, ...replacing } = rollout;
+  const { bakingSinceMs: _, observedMs: __, unobservedMs = 0, ...replacing } = rollout;
   switch (event.type) {
     case 'alarms-read': {
       const { alarmError: _, ...readable } = rollout;
@@ -49,25 +79,29 @@ export function advanceRollout(spec: Spec, record: ReleaseRecord, event: Rollout
     case 'node-failed':
       return to({ ...(event.restartsBakeTime ? replacing : rollout), failures: event.failures });
     case 'serves-everywhere':
-      return to({ ...rollout, bakingSinceMs: nowMs });
+      return to({ ...replacing, bakingSinceMs: nowMs });
+    case 'observed':
+      return to({ ...rollout, observedMs: event.untilMs, unobservedMs: unobservedMs + event.gapMs });
     case 'outdated-node-found':
       return to(replacing);
     case 'baked':
+      return to({ ...rollout, result: 'baked', endedMs: nowMs }, { verdict: 'good' });
     case 'dropped':
       return to({ ...rollout, result: event.type, endedMs: nowMs });
     case 'failed': {
-      const { trial, alarms } = event;
+      const { alarms } = event;
+      // The spec can have changed while the report waited for S3.
+      const trial = { ...event.trial, specVersion: spec.version, atMs: nowMs };
       const cause = alarms[0] && { alarm: alarms[0].name, failedBy: failuresByAlarms(rollout, alarms) };
-      const withoutProof = isProofOf(spec, proven) && { proven: previous, previous: null };
-      return to(
-        { ...rollout, ...cause, result: 'failed', reason: trial.reason, endedMs: nowMs },
-        { ...withoutProof, trial },
-      );
+      const failed: Rollout = { ...rollout, ...cause, result: 'failed', reason: trial.reason, endedMs: trial.atMs };
+      return { ...to(withRejectedRun(failed, rollout.startedMs), { verdict: 'failed' }), trial };
     }
+    case 'rejected-nodes-gone':
+      return to({ ...rollout, rejectedRuns: (rollout.rejectedRuns ?? []).map((run) => ({ untilMs: nowMs, ...run })) });
     case 'left': {
-      // The version keeps its proof until the one before it has a new one.
-      const isRolledBack = proven !== null && isRollback(spec, record);
-      return to({ ...rollout, isPast: true }, isRolledBack && { proven: { ...proven, isRolledBack } });
+      // A version that is given up in its trial has served requests too.
+      const isGivenUp = rollout.result === undefined && !isCurrent(rollout.revision, spec);
+      return to({ ...(isGivenUp ? withRejectedRun(rollout, rollout.startedMs) : rollout), isPast: true });
     }
   }
 }
@@ -81,14 +115,21 @@ function newRollout(spec: Spec, record: ReleaseRecord, start: Start, nowMs: Wall
     isFirst: !start.servesOtherVersion && (record.proven === null || record.proven.isDormant === true),
     ...(start.isInOutage && { isInOutage: true }),
     ...(failedBy.length > 0 && { failedBy }),
+    ...(record.rollout?.rejectedRuns && { rejectedRuns: record.rollout.rejectedRuns }),
     ignoredAlarms: [],
     missingAlarms: [],
     failures: [],
   };
   const last = currentRollout(spec, record);
+  const isCut = last?.result === 'dropped';
+  if (isCut || standingVersion(spec, record) !== undefined) {
+    const isFirst = verdictsOf(spec, record).every((version) => isRejected(version) || isProofOf(spec, version));
+    // The alarms about the missing nodes can come late, even if the first node is healthy by now.
+    return { ...rollout, isFirst, resumedMs: nowMs, ...(isCut && { startedMs: last.startedMs, isInOutage: true }) };
+  }
   if (last?.result !== 'failed') return rollout;
-  // Any change of the spec gives a failed version another try, even `synkti scale`. The alarm that the version has
-  // caused must not count as one that was firing before.
+  // The failed version gets another try without having left. The alarm that it has caused must not count as one that
+  // was firing before.
   const { startedMs, isInOutage = false, ignoredAlarms, outageAlarms = [], deferredAlarms = [] } = last;
   return { ...rollout, startedMs, isInOutage, ignoredAlarms, outageAlarms, deferredAlarms };
 }

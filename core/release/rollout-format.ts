@@ -36,6 +36,8 @@ const ROLLOUT = {
   specVersion,
   /** When the spec with this version was written. */
   startedMs: time,
+  /** When the version ran again after its bake time was cut short. Absent: this is its first try. */
+  resumedMs: optional(time),
   /** True if no earlier version was serving, so that there is nothing with which an alarm could compare this one. */
   isFirst: (field) => field.boolean(false),
   /** True if no node was healthy at the start. */
@@ -50,6 +52,8 @@ const ROLLOUT = {
   firingAlarms: optional(alarms),
   /** The alarms that have failed this rollout or an earlier one, each with a time at which it was firing for that. */
   failedBy: optional((list) => list.list(0, MAX_ALARMS).map((one) => one.kept({ name: alarmName, atMs: time }))),
+  /** The last times in which nodes had a version that is rejected. The end is absent while such nodes are left. */
+  rejectedRuns: optional((list) => list.list(0, 100).map((one) => one.kept({ fromMs: time, untilMs: optional(time) }))),
   /** The alarms that CloudWatch does not know. */
   missingAlarms: alarms,
   /** Why the alarms cannot be read. Absent: they can. */
@@ -57,6 +61,10 @@ const ROLLOUT = {
   failures: (field): readonly NodeFailure[] => field.list(0, MAX_FAILURES).map((one) => one.kept(FAILURE)),
   /** Since when the version has served on all nodes. Absent: it does not yet. */
   bakingSinceMs: optional(time),
+  /** The last time of the bake time at which a node saw the version serve, and could read the alarms. */
+  observedMs: optional(time),
+  /** For how long no node could do so. The bake time ends that much later. */
+  unobservedMs: optional((field) => field.integer(0, Number.MAX_SAFE_INTEGER)),
   /** Absent: the rollout has not ended. */
   result: optional((field) => field.word<RolloutResult>()),
   endedMs: optional(time),

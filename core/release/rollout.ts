@@ -3,8 +3,9 @@
  *
  *     due -> replacing <-> baking -> baked     It has served on all nodes for the bake time, and no alarm has fired.
  *                 \-----------\----> failed    An alarm has fired, or its workloads keep failing on several nodes.
- *                  \-----------\---> dropped   The cluster has scaled to zero.
+ *                  \-----------\---> dropped   The cluster has scaled to zero. The next start gets a new rollout.
  *
+ * The result decides the verdict on the version (verdicts.ts).
  * A failure takes the proof back: the release record names the former version again, beside a failed trial. So the
  * update halts, lost nodes get the former version, and the deployment fails, all as for a version that never proved
  * itself, and with nodes of any release. The rollback then needs no trial.
@@ -12,14 +13,14 @@
  * This file reads the state from the record, and rollout-events.ts changes it. Agents find the events
  * (node/release/rollout-watch.ts), and deployments and the command line only read.
  */
+
+import { isWatched } from '../spec/deployment.js';
 import { isCurrent, isSameVersion } from '../spec/revision.js';
-import type { Spec } from '../spec/spec.js';
+import { runsOnlyTasks, type Spec } from '../spec/spec.js';
 import { after, type WallMs } from '../time.js';
 import { isProofOf, type ReleaseRecord, releaseState } from './record.js';
 import type { Rollout, RolloutResult } from './rollout-format.js';
-
-export const isWatched = ({ deployment }: Spec): boolean =>
-  deployment !== undefined && (deployment.bakeTimeMs !== undefined || (deployment.alarms?.length ?? 0) > 0);
+import { deployedVersion, isRejected, rejectedVersion, standingVersion, verdictsOf } from './verdicts.js';
 
 /** The rollout of the spec's version, whether it has ended or not. */
 export function currentRollout(spec: Spec, record: ReleaseRecord | null): Rollout | null {
@@ -42,13 +43,13 @@ export type RolloutState =
 export function rolloutState(spec: Spec, record: ReleaseRecord | null): RolloutState {
   if (!isWatched(spec)) return { phase: 'none' };
   const release = releaseState(spec, record);
-  const isUnjudged = release.state === 'proven' ? release.version.isRolledBack === true : release.state === 'pending';
-  if (isUnjudged && lacksRollout(spec, record)) return { phase: 'due' };
+  if (release.state !== 'failed' && lacksRollout(spec, record)) return { phase: 'due' };
   const rollout = currentRollout(spec, record);
   if (rollout?.result !== undefined) return { phase: 'ended', rollout };
   if (rollout === null || release.state === 'failed') return { phase: 'none' };
   if (rollout.bakingSinceMs === undefined) return { phase: 'replacing', rollout };
-  return { phase: 'baking', rollout, endsMs: after(rollout.bakingSinceMs, spec.deployment?.bakeTimeMs ?? 0) };
+  const endsMs = after(rollout.bakingSinceMs, (spec.deployment?.bakeTimeMs ?? 0) + (rollout.unobservedMs ?? 0));
+  return { phase: 'baking', rollout, endsMs };
 }
 
 /** The rollout of the spec's version, while that version is still replacing nodes or baking. */
@@ -57,30 +58,39 @@ export function activeRollout(spec: Spec, record: ReleaseRecord | null): Rollout
   return state.phase === 'replacing' || state.phase === 'baking' ? state.rollout : null;
 }
 
+const isKnownGood = (spec: Spec, record: ReleaseRecord | null): boolean =>
+  deployedVersion(spec, record)?.verdict === 'good';
+
 /**
- * True if the spec returns to the version before the last one. Agents cannot tell CloudFormation's rollback from that of
- * a user, and an alarm that stopped either would keep the version that is to go. Undoing a rollback is not one.
+ * True if the spec returns to an earlier good version. Agents cannot tell CloudFormation's rollback from that of a user,
+ * and an alarm that stopped either would keep the version that is to go.
  */
 export const isRollback = (spec: Spec, record: ReleaseRecord | null): boolean =>
-  isProofOf(spec, record?.previous) && record?.proven?.isRollback !== true && !isProofOf(spec, record?.proven);
+  isKnownGood(spec, record) && !isProofOf(spec, record?.proven);
 
-/** True if the spec's version has come back in a rollback, whether or not it has proved itself again. */
+/** True if the spec's version has come back in place of a later one, whether or not it has proved itself again. */
 export function isRestored(spec: Spec, record: ReleaseRecord | null): boolean {
-  const { proven = null, rollout } = record ?? {};
-  if (proven === null || !isProofOf(spec, proven)) return isRollback(spec, record);
-  if (proven.isRollback === true) return true;
-  // The next deployment can begin and end before a rollback has finished.
+  const own = standingVersion(spec, record);
+  if (own === undefined) return false;
+  if (own.isRollback || !isProofOf(spec, record?.proven)) return true;
+  if (verdictsOf(spec, record).some((other) => isRejected(other) && other.atMs > own.atMs)) return true;
+  // A version that was never accepted has left only its rollout.
+  const rollout = record?.rollout;
   const isAbandoned = rollout !== undefined && (rollout.result === 'failed' || !isCurrent(rollout.revision, spec));
-  return isAbandoned && proven.atMs < (rollout.endedMs ?? rollout.startedMs);
+  return isAbandoned && own.atMs < (rollout.endedMs ?? rollout.startedMs);
 }
 
-/** True if the spec's version, which has yet to be judged, needs a new rollout for that. */
+/** True if the spec's version has yet to be judged, and needs a new rollout for that. */
 export function lacksRollout(spec: Spec, record: ReleaseRecord | null): boolean {
-  if (!isWatched(spec) || spec.desired === 0 || isRollback(spec, record)) return false;
+  if (spec.desired === 0 || !needsRollout(spec, record)) return false;
   const last = currentRollout(spec, record);
-  if (last === null || last.result === 'failed') return true;
-  // A cluster for tasks forgets its proof whenever it scales to zero. Its version would otherwise bake at each start.
-  return last.result !== undefined && record?.proven != null;
+  return last === null || last.result !== undefined;
+}
+
+export function needsRollout(spec: Spec, record: ReleaseRecord | null): boolean {
+  // A cluster for tasks forgets its versions whenever it scales to zero. They would otherwise bake at each start.
+  const hasBaked = record?.proven === null && currentRollout(spec, record)?.result === 'baked';
+  return isWatched(spec) && !hasBaked && !isKnownGood(spec, record);
 }
 
 /** True if the rollout was written for a later spec. A parameter that was deleted and restored counts from 1 again. */
@@ -91,14 +101,24 @@ export const isForNewerSpec = ({ version, changedMs = 0 }: Spec, { rollout }: Re
  * True if this revision has failed its rollout. Its nodes can pass every health check, so that must neither prove it
  * again nor let them take over. Without a former version, nothing is gained by refusing it.
  */
-export function isRejected(revision: string, spec: Spec, record: ReleaseRecord | null): boolean {
-  const rollout = record?.rollout;
-  const proven = record?.proven ?? null;
-  if (rollout?.result !== 'failed' || (rollout.isFirst && proven === null)) return false;
-  if (!isSameVersion(rollout.revision, revision)) return false;
-  if (isCurrent(revision, spec)) return releaseState(spec, record).state === 'failed' && rollout.isPast !== true;
-  return proven === null || !isSameVersion(proven.revision, revision);
+export function hasFailedRollout(revision: string, spec: Spec, record: ReleaseRecord | null): boolean {
+  const { rollout, proven = null } = record ?? {};
+  if (proven === null && (rollout?.isFirst || runsOnlyTasks(spec))) return false;
+  const isLast = rollout?.result === 'failed' && isSameVersion(rollout.revision, revision);
+  if (isCurrent(revision, spec)) return isLast && !rollout.isPast && releaseState(spec, record).state === 'failed';
+  if (rejectedVersion(revision, spec, record)?.verdict === 'failed') return true;
+  return isLast && (proven === null || !isSameVersion(proven.revision, revision));
 }
+
+/** True if this revision is rejected, and is not being judged again. */
+export function isUnwanted(revision: string, spec: Spec, record: ReleaseRecord | null): boolean {
+  if (isCurrent(revision, spec)) return hasFailedRollout(revision, spec, record);
+  return rejectedVersion(revision, spec, record) !== undefined || hasFailedRollout(revision, spec, record);
+}
+
+/** The same, if its agents know that they leave first. Those of earlier releases would wait for the nodes that wait for them. */
+export const leavesFirst = (revision: string, spec: Spec, record: ReleaseRecord | null): boolean =>
+  isUnwanted(revision, spec, record) && rejectedVersion(revision, spec, record)?.deployedMs !== undefined;
 
 /** What a user should know about the last rollout. The texts are not sanitized for a terminal. */
 export interface RolloutSummary {

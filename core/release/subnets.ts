@@ -4,11 +4,15 @@
  */
 import type { Spec } from '../spec/spec.js';
 import type { ReleaseRecord, Subnet } from './record.js';
+import { acceptedVersions } from './verdicts.js';
 import { subnetsOf } from './versions.js';
 
 /** Returns the subnets that the spec did not have when one of the last two versions proved itself. */
 export function addedSubnets({ launch }: Spec, record: ReleaseRecord | null): readonly Subnet[] {
-  const earlier = [record?.proven?.subnets, record?.previous?.subnets].filter((subnets) => subnets !== undefined);
+  const earlier = acceptedVersions(record)
+    .slice(0, 2)
+    .map(({ subnets }) => subnets)
+    .filter((subnets) => subnets !== undefined);
   return subnetsOf(launch.pools).filter(({ subnetId }) =>
     earlier.some((subnets) => subnets.every((subnet) => subnet.subnetId !== subnetId)),
   );

@@ -5,11 +5,18 @@ import { type Spec, slotsOf } from '../spec/spec.js';
 /** The most nodes that are down and get replaced at once. EC2 throttles larger bursts of launches. */
 export const MAX_TOGETHER = 50;
 
+/** The share of the slots that may lack a serving node, so that a failed version leaves sooner. */
+const MAX_UNAVAILABLE = 1 / 4;
+
+const wantedSurge = ({ desired, deployment }: Spec): number =>
+  Math.max(1, Math.ceil((desired * (deployment?.maxSurgePercent ?? 0)) / 100));
+
 /** Returns `maxSurgePercent` of the slots, rounded up, as far as the limits allow. */
-export function surgeOf(spec: Spec): number {
-  const percent = spec.deployment?.maxSurgePercent;
-  return percent === undefined ? 1 : withinLimits(spec, Math.ceil((spec.desired * percent) / 100));
-}
+export const surgeOf = (spec: Spec): number => (wantedSurge(spec) === 1 ? 1 : withinLimits(spec, wantedSurge(spec)));
+
+/** Returns how many nodes of a failed version may drain at once, to make up for the surge that the limits do not allow. */
+export const missingSurge = (spec: Spec): number =>
+  Math.min(wantedSurge(spec) - surgeOf(spec), Math.floor(MAX_UNAVAILABLE * spec.desired), MAX_TOGETHER);
 
 /**
  * Returns how many of these additional nodes the cluster may have. Every replacement may exceed its limits by one node,

@@ -1,7 +1,7 @@
 /**
  * Selects the version of a new node while the version of the spec has not proved itself. The rolling update launches one
- * node to try it, with the tag `synkti:trial`. All other launches use the launch template of the last version that
- * worked, and their agents take its workloads from the release record. So a node that was launched shortly before a
+ * node to try it, with the tag `synkti:trial`. All other launches use the launch template of the fallback
+ * (fallback.ts), and their agents take its workloads from the release record. So a node that was launched shortly before a
  * deployment does not run the new workloads either.
  *
  * A service that starts from zero has no node to protect, and tries the spec's version first.
@@ -9,6 +9,7 @@
 import type { NodeView } from '../cloud/calls.js';
 import { failedBoots, failedStarts, isHolder } from '../slots/nodes.js';
 import {
+  digestOf,
   hasPool,
   isCurrent,
   isSameVersion,
@@ -27,11 +28,14 @@ import {
   type Subnet,
   workloadsOf,
 } from './record.js';
+import { acceptedVersions } from './verdicts.js';
 
 /** The spec for the launch of a node that replaces a lost one or fills a new slot. */
 export function provenSpec(spec: Spec, record: ReleaseRecord | null): Spec {
   const former = formerVersion(spec, record);
   if (former === null) return withoutAvoidedZones(spec, record);
+  // In a rollback, the spec has the resources of that version as they are now.
+  if (isProofOf(spec, former)) return withoutAvoidedZones(spec, record);
   const { templateDigest: _, ...launch } = spec.launch;
   // The new volume may be the very change that fails, for example with a key that EC2 cannot use.
   const { templateVersion, templateDigest, rootVolume } = former;
@@ -92,7 +96,12 @@ export function newestSpec(spec: Spec, record: ReleaseRecord | null): Spec {
 /** True while a service that has started from zero tries the spec's version, and no node has failed with it. */
 export function isTriedFromZero(spec: Spec, record: ReleaseRecord | null): boolean {
   const release = releaseState(spec, record);
-  return release.state === 'pending' && release.former?.isDormant === true && release.trial?.firstFailure === undefined;
+  return (
+    release.state === 'pending' &&
+    release.former !== null &&
+    record?.proven?.isDormant === true &&
+    release.trial?.firstFailure === undefined
+  );
 }
 
 /** True if the spec's version has failed, and every launch uses it, because no earlier version has proved itself. */
@@ -126,18 +135,26 @@ export interface Launched extends Origin {
 export function specToRun(node: Launched, spec: Spec, record: ReleaseRecord | null): Spec {
   const former = formerVersion(spec, record);
   if (isTemplateCurrent(node, spec.launch) && (former === null || node.trial === workloadsDigest(spec))) return spec;
-  const hasTemplate = ({ templateVersion, templateDigest }: ProvenVersion): boolean =>
-    templateDigest === null
-      ? templateVersion === node.templateVersion
-      : withoutImage(templateDigest) === withoutImage(node.templateDigest);
   // The files and images on the node are those of its template.
-  const version = [record?.proven, record?.previous].find((one) => one != null && hasTemplate(one));
-  return version == null ? spec : { ...spec, workloads: workloadsOf(version) };
+  const version = [former ?? [], acceptedVersions(record)].flat().find((one) => hasTemplate(node, one));
+  return version === undefined || (version === former && isProofOf(spec, former))
+    ? spec
+    : { ...spec, workloads: workloadsOf(version) };
 }
+
+const hasTemplate = (node: Origin, { templateVersion, templateDigest }: ProvenVersion): boolean =>
+  templateDigest === null
+    ? templateVersion === node.templateVersion
+    : withoutImage(templateDigest) === withoutImage(node.templateDigest);
+
+/** True if a node can have had this version. One that has never served does not say which workloads it had. */
+export const wasLaunchedWith = (node: NodeView, version: ProvenVersion): boolean =>
+  hasTemplate({ templateVersion: null, ...node }, version) &&
+  (node.trial == null || node.trial === digestOf(version.revision));
 
 /** True if the record says that the version of a node has worked. */
 export function hasWorked(revision: string, spec: Spec, record: ReleaseRecord | null): boolean {
-  const { proven = null, previous = null } = record ?? {};
-  if (isCurrent(revision, spec)) return isProofOf(spec, proven);
-  return [proven, previous].some((version) => version !== null && isSameVersion(version.revision, revision));
+  if (!isCurrent(revision, spec)) return acceptedVersions(record).some((one) => isSameVersion(one.revision, revision));
+  // A failed version is the fallback if no other one can start.
+  return isProofOf(spec, record?.proven) || formerVersion(spec, record)?.verdict === 'failed';
 }

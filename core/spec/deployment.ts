@@ -17,3 +17,6 @@ export const DEPLOYMENT = {
 } satisfies Readers;
 
 export interface DeploymentSpec extends ReadBy<typeof DEPLOYMENT> {}
+
+export const isWatched = ({ deployment }: { readonly deployment?: DeploymentSpec | undefined }): boolean =>
+  deployment !== undefined && (deployment.bakeTimeMs !== undefined || (deployment.alarms?.length ?? 0) > 0);

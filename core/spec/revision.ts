@@ -15,9 +15,13 @@ export interface Origin {
  * the workloads. Nodes with an outdated revision are replaced. A change of policies, of the number of slots,
  * or of replicas replaces no node. release/drift.ts has the rules for instance types, subnets, and machine images.
  */
-export function revisionOf({ templateVersion, templateDigest }: Origin, spec: Pick<Spec, 'workloads'>): string {
+export const revisionOf = (origin: Origin, spec: Pick<Spec, 'workloads'>): string =>
+  revisionWith(origin, workloadsDigest(spec));
+
+/** The same from the digest of the workloads. */
+export function revisionWith({ templateVersion, templateDigest }: Origin, workloads: string): string {
   const template = templateDigest ? hash32(templateDigest).toString(36) : '';
-  return `${templateVersion}.${template}.${workloadsDigest(spec)}`;
+  return `${templateVersion}.${template}.${workloads}`;
 }
 
 /** A node needs the digest at every step, and it changes only with the spec. */

@@ -193,12 +193,16 @@ const GOSSIP = {
   secretId: (field) => field.text(/^.{1,2048}$/, 'the ID of a secret'),
 } satisfies Readers;
 
+const specVersion = (field: Field): number => field.integer(1, Number.MAX_SAFE_INTEGER);
+
 /** The fields that do not depend on others. `parse.ts` checks the rest. */
 export const SPEC = {
   /** Increases with each change of the spec, unless its parameter is deleted and created again. */
-  version: (field) => field.integer(1, Number.MAX_SAFE_INTEGER),
+  version: specVersion,
   /** When the parameter was written, by SSM's clock. It is not stored: {@link countedSpec} adds it. */
   changedMs: optional((field) => field.integer(0, Number.MAX_SAFE_INTEGER)),
+  /** The versions that commands have written since the last deployment: see commands.ts. */
+  commands: optional((field) => field.fields({ after: specVersion, until: specVersion })),
   cluster: (field) =>
     field.text(CLUSTER_NAME, 'at most 24 lowercase letters, digits, and hyphens, starting with a letter'),
   /** Distinguishes clusters that reuse a name. Each launch token contains it. */

@@ -17,7 +17,9 @@
 
 import { type Repair, repairTag } from '../../cloud/repair-tag.js';
 import { liveMembers } from '../../gossip/gossip.js';
+import { formerVersion, isProofOf } from '../../release/record.js';
 import { hasWorked, isTriedFromZero } from '../../release/versions.js';
+import { isCurrent } from '../../spec/revision.js';
 import { runsOnlyTasks, slotsOf } from '../../spec/spec.js';
 import { after, type MonoMs } from '../../time.js';
 import { MINUTE_MS } from '../../units.js';
@@ -26,6 +28,7 @@ import { type LeaveFields, leave } from '../drain/draining.js';
 import { launchOwnReplacement } from '../launch/own-replacement.js';
 import { findReplacement, hasWorkingPredecessor, othersInSlot, predecessors } from '../peers/membership.js';
 import { CRASH_LOOP_EXITS, writeOwnTag } from '../peers/own-tags.js';
+import { makesWayForOtherFallback } from '../release/failed-starts.js';
 import { shouldRunHere } from '../replicas/replicas.js';
 import { runsEverywhere } from '../replicas/reported-replicas.js';
 import type { Step } from '../step.js';
@@ -89,7 +92,10 @@ export function reconcileRepair(state: Writable<'repair' | 'failedReplacements' 
   repair.isReplacing = needsReplacement || (repair.isReplacing && isReplacementUnderWay(state));
   if (repair.isReplacing && repair.shared.turn.phase !== 'try' && report?.action === 'restarted')
     report = { ...report, action: 'replacing' };
-  repair.wantsReplacement = isAloneOnTrial(state, step) || repair.isReplacing;
+  repair.wantsReplacement =
+    isAloneOnTrial(state, step) ||
+    repair.isReplacing ||
+    (makesWayForOtherFallback(state) && predecessors(state).length === 0);
   if (repair.wantsReplacement && findReplacement(state) === null && slotsOf(state.spec).has(ownSlot(state))) {
     launchOwnReplacement(state, step);
   }
@@ -304,6 +310,8 @@ function isAloneOnTrial(state: Writable<'repair'>, step: Step): boolean {
     release.isOnTrial &&
     release.record?.proven != null &&
     !isTriedFromZero(state.spec, release.record) &&
+    // In a rollback, its replacement would get the same version.
+    !(isCurrent(state.revision, state.spec) && isProofOf(state.spec, formerVersion(state.spec, release.record))) &&
     // A healthy task worker does the work of its slot, and its tasks could keep a replacement idle for hours.
     !(runsOnlyTasks(state.spec) && release.passingSinceMs !== null) &&
     // In a network partition, the older node may only be unreachable.

@@ -29,6 +29,7 @@ import type { RollingUpdate } from '../drain/disruption-state.js';
 import { type GossipFields, joinUnknownNodes } from '../peers/gossiping.js';
 import { findReplacement, isSlotOccupied, repairsBesideTrial, unprovenGeneration } from '../peers/membership.js';
 import { trackLaunchDenial } from '../peers/own-tags.js';
+import { noteEndedLaunch } from '../release/failed-starts.js';
 import type { Step } from '../step.js';
 import { hasOtherZoneToTry, isInAvoidedZone, poolFacts } from './zones.js';
 
@@ -143,7 +144,7 @@ export const isOnDemandRequested = (state: ReadonlyState): boolean =>
 
 /** Passes a response to the slot's provisioning, and reacts to what that changed. */
 function applyResponse(
-  state: Writable<'provisionings' | 'update' | 'launchDenied' | 'counters' | 'calls' | GossipFields>,
+  state: Writable<'provisionings' | 'update' | 'release' | 'launchDenied' | 'counters' | 'calls' | GossipFields>,
   slot: number,
   response: TaggedOutcome,
   step: Step,
@@ -166,6 +167,8 @@ function applyResponse(
   );
   if (needsFallbackLaunch(previous, next)) sendAndForget(state, { op: 'requestNode', slot }, step);
   reportEvent(state, previous, next, step);
+  const watched = watchedNodes.find(({ instanceId }) => instanceId === previous.launched?.instanceId);
+  if (next.event === 'ended' && watched !== undefined) noteEndedLaunch(state, watched, step);
   if (next.event === 'ended' && isOwnSlot && state.leaving === null)
     countLostReplacement(state, previous, watchedNodes, step);
 }

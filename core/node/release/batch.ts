@@ -4,7 +4,7 @@
  *
  * Nobody hands out the places. A node counts the slots that are ahead of it: all lower slots that are outdated, whether
  * or not they have started, and all others that are being replaced. Of two nodes that start in the same moment, the
- * higher one has thus counted the lower one, however late gossip is.
+ * higher one has thus counted the lower one, however late gossip is. Nodes with a rejected version come before all others.
  *
  * If EC2 refuses the launch of a node in a batch, the node gives up its place and publishes half the size of the batch.
  * The smallest published size applies to all nodes, until the node that published it has been replaced. A batch of one
@@ -14,7 +14,7 @@ import { liveMembers } from '../../gossip/gossip.js';
 import type { Meta } from '../../gossip/member.js';
 import { formerVersion, releaseState } from '../../release/record.js';
 import { isRollback } from '../../release/rollout.js';
-import { surgeOf } from '../../release/surge.js';
+import { surgeOf, withinLimits } from '../../release/surge.js';
 import type { Provisioning } from '../../slots/provisioning-state.js';
 import { isSpotQuota } from '../../slots/refusal.js';
 import { isCurrent, isDisplaced, isSameVersion, wantedRevision } from '../../spec/revision.js';
@@ -22,6 +22,7 @@ import { slotsOf } from '../../spec/spec.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { findReplacement } from '../peers/membership.js';
 import type { Step } from '../step.js';
+import { goesFirst } from './rejected.js';
 
 /**
  * A rollback does not wait for one trial node, because its version has worked before and the deployed one may be doing
@@ -49,7 +50,7 @@ export function mustWaitForPeers(state: ReadonlyState, isHealthy: boolean, step:
   if (state.batch.limit !== null && step.scheduleIfFuture(state.batch.limit.retryMs)) return true;
   const { slot, generation } = state.identity.slotLaunch;
   const slots = slotsOf(state.spec);
-  const size = batchSize(state);
+  const isRejected = goesFirst(state, state);
   // A higher slot can have started while this one was down. A second node would double the share of a bad version.
   const countsHigherSlots = allowedSurge(state) > 1 || isHealthy;
   const ahead = new Set<number>(countsHigherSlots ? slotsBeingReplaced(state) : []);
@@ -61,11 +62,22 @@ export function mustWaitForPeers(state: ReadonlyState, isHealthy: boolean, step:
       if (meta.leaving !== null || (isHealthy && meta.slotLaunch.generation < generation)) return true;
       continue;
     }
-    const goesFirst = other < slot && (isHealthy || meta.workload !== 'healthy');
-    if (meta.leaving !== null || (goesFirst && mayBeOutdated(state, meta))) ahead.add(other);
-    if (ahead.size >= size) return true;
+    const isBefore = isHealthy && goesFirst(state, meta) !== isRejected ? !isRejected : other < slot;
+    const hasTurn = isBefore && (isHealthy || meta.workload !== 'healthy');
+    if (meta.leaving !== null || (hasTurn && mayBeOutdated(state, meta))) ahead.add(other);
   }
-  return false;
+  return fillBatch(state, ahead);
+}
+
+/** True if these slots leave no place for this node. A rejected node waits for repairs only at the limits of the cluster. */
+function fillBatch(state: ReadonlyState, ahead: ReadonlySet<number>): boolean {
+  const size = batchSize(state);
+  if (ahead.size < size) return false;
+  if (!goesFirst(state, state) || withinLimits(state.spec, ahead.size + 1) <= ahead.size) return true;
+  const updating = liveMembers(state.gossip).flatMap(({ meta }) =>
+    ahead.has(meta.slotLaunch.slot) && !isCurrent(meta.revision, state.spec) ? meta.slotLaunch.slot : [],
+  );
+  return new Set(updating).size >= size;
 }
 
 /** True if the batch has shrunk since this healthy node joined it, and has no place for it. */
@@ -75,8 +87,7 @@ export const hasLostPlaceInBatch = (state: ReadonlyState, step: Step): boolean =
   mustWaitForPeers(state, true, step);
 
 /** Peers do not see a node that pauses after a failed replacement, so they can have filled the batch meanwhile. */
-export const isBatchFull = (state: ReadonlyState): boolean =>
-  new Set(slotsBeingReplaced(state)).size >= batchSize(state);
+export const isBatchFull = (state: ReadonlyState): boolean => fillBatch(state, new Set(slotsBeingReplaced(state)));
 
 /** The other slots whose node has a replacement or launches one. A standby node replaces nothing, and can stay for long. */
 function slotsBeingReplaced({ gossip, spec, identity }: ReadonlyState): number[] {
@@ -153,12 +164,14 @@ function isRefused({ identity, spec }: ReadonlyState, { event, lastError, refusa
 }
 
 /**
- * After a rollback, this node is up to date again, but the replacement that it launched in a batch is still on its way.
+ * After a rollback, this node is up to date again, but the replacement that it launched is still on its way.
  * This sends it away. Otherwise a whole batch would take the version that was just rolled back.
  */
 export function releaseObsoleteReplacement(state: Writable<'batch' | 'standby'>): void {
   const { update, batch, meta, interruption } = state;
-  if (update !== null) batch.obsoleteRevision = update.batchSize > 1 ? update.targetRevision : null;
+  if (update !== null)
+    batch.obsoleteRevision =
+      update.batchSize > 1 || goesFirst(state, { revision: update.targetRevision }) ? update.targetRevision : null;
   if (batch.obsoleteRevision === null || state.phase !== 'serving' || state.standby !== 'none') return;
   const replacement = findReplacement(state)?.meta;
   if (replacement === undefined || isCurrent(replacement.revision, state.spec)) return;

@@ -1,5 +1,5 @@
 import type { ReleaseRecord } from '../../release/record.js';
-import type { MonoMs } from '../../time.js';
+import type { MonoMs, WallMs } from '../../time.js';
 import { LONG_AGO } from '../step.js';
 import type { RolloutWatch } from './rollout-state.js';
 
@@ -33,6 +33,10 @@ export class ReleaseProgress {
   trialRevision = '';
   /** The end of a failing workload's log, which goes into the release record, or null if none was requested. */
   output: LogTail | null = null;
+  /** The last fallback that this node has seen fail to start, or null if there is none: see failed-starts.ts. */
+  failedStart: { readonly revision: string; readonly atMs: WallMs } | null = null;
+  /** True if that has happened on this node. */
+  hasFailedToStart = false;
   /** False if EC2 listed no other running node when this agent started. */
   expectsPeers = true;
   /** What this node has seen of the rollout, or null if the cluster has neither a bake time nor alarms. */

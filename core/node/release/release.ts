@@ -14,10 +14,10 @@
 
 import type { Outcome } from '../../cloud/calls.js';
 import { liveMembers } from '../../gossip/gossip.js';
+import { withFailedStarts } from '../../release/fallback.js';
 import {
   EMPTY_RECORD,
   isProofOf,
-  type ProvenVersion,
   type ReleaseRecord,
   releaseIn,
   releaseState,
@@ -25,18 +25,19 @@ import {
 } from '../../release/record.js';
 import {
   activeRollout,
+  hasFailedRollout,
   isForNewerSpec,
-  isRejected,
-  isRollback,
   lacksRollout,
+  needsRollout,
   rolloutState,
 } from '../../release/rollout.js';
-import { advanceRollout } from '../../release/rollout-events.js';
+import { advanceRollout, withNewVerdicts } from '../../release/rollout-events.js';
+import { type JudgedVersion, standingVersion, withAccepted } from '../../release/verdicts.js';
 import { hasWorked, subnetsOf } from '../../release/versions.js';
 import { randomInt } from '../../rng.js';
-import { isCurrent, isDisplaced, storedWorkloads } from '../../spec/revision.js';
+import { isCurrent, isDisplaced, storedWorkloads, wantedRevision } from '../../spec/revision.js';
 import { runsOnlyTasks } from '../../spec/spec.js';
-import { after } from '../../time.js';
+import { after, wallMs } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { noteAwsTime } from '../aws-time.js';
 import { isCallPending, sendCall } from '../calls.js';
@@ -48,15 +49,16 @@ import { areReplicasCurrent, requestedReplicas } from '../replicas/replica-layou
 import { isSizeOutdated } from '../scaling/size-record.js';
 import type { Step } from '../step.js';
 import { changedBrokenSubnets } from './broken-subnets.js';
+import { startsFallback, withReportedStarts } from './failed-starts.js';
 import { isRollbackDue } from './rollback.js';
-import { rolloutToWrite, startEvent, watchRollout } from './rollout-watch.js';
+import { recordTimeMs, rolloutToWrite, startEvent, watchRollout } from './rollout-watch.js';
 import { specReadSpreadMs } from './spec-watch.js';
-import { trialToReport } from './trial.js';
+import { findOwnProblem, trialToReport } from './trial.js';
 
 /** Follows this node's trial, and keeps the release record up to date. */
 export function reconcileRelease(state: Writable<'release' | 'targets' | 'calls' | 'update'>, step: Step): void {
   const { release, spec } = state;
-  const mayPass = !isRejected(state.revision, spec, release.record);
+  const mayPass = !hasFailedRollout(state.revision, spec, release.record);
   // A candidate is a node that could prove the spec's version.
   const isCandidate =
     mayPass && releaseState(spec, release.record).state !== 'proven' && isCurrent(state.revision, spec);
@@ -67,6 +69,10 @@ export function reconcileRelease(state: Writable<'release' | 'targets' | 'calls'
   // A node with a proof stays on trial until the proof is stored. Without one, passing is enough.
   updateAdmission(state, mayPass && hasPassed && !hasProof, step);
   watchRollout(state, step);
+  if (startsFallback(state) && findOwnProblem(state, state.startedMs, step)?.hasFailed) {
+    release.hasFailedToStart = true;
+    release.failedStart = { revision: state.revision, atMs: step.wallMs };
+  }
 
   if (state.phase === 'checking' || isCallPending(state, 'release') || step.scheduleIfFuture(release.retryMs)) return;
   const record = recordToWrite(state, hasProof, step);
@@ -128,6 +134,8 @@ const hasOutdatedPeers = ({ revision, spec, gossip }: ReadonlyState): boolean =>
 function recordToWrite(state: Writable<'release'>, hasProof: boolean, step: Step): ReleaseRecord | null {
   const { record, stored } = state.release;
   const known = record ?? EMPTY_RECORD;
+  const judged = withNewVerdicts(state.spec, known, recordTimeMs(state, step));
+  if (judged !== null && (hasProof || state.release.watch?.isWatcher || isPoller(state))) return judged;
   if (state.spec.desired === 0) return recordAtZero(state, known, step);
   if (isSupersededWithoutProof(state)) return withoutVersions(known);
   if (hasProof) return withProof(state, known, step);
@@ -135,28 +143,31 @@ function recordToWrite(state: Writable<'release'>, hasProof: boolean, step: Step
   return (
     withBrokenSubnets(state, known, false) ??
     withAwakeVersion(state, known) ??
+    withReportedStarts(state, known, step) ??
     withTrial(state, known, step) ??
     rolloutToWrite(state, known, step) ??
     (stored?.isLost === true ? record : null)
   );
 }
 
-function recordAtZero(state: ReadonlyState, known: ReleaseRecord, step: Step): ReleaseRecord | null {
+function recordAtZero(state: Writable<'release'>, known: ReleaseRecord, step: Step): ReleaseRecord | null {
   const { spec } = state;
   const { proven } = known;
   // A new node has the initial size of the spec until it has read the size record. If that size is zero, the node would
   // wrongly record that the cluster has scaled to zero.
   if (isSizeOutdated(state)) return null;
-  // Hours later, an alarm would say nothing about this version.
-  if (activeRollout(spec, known) !== null) return advanceRollout(spec, known, { type: 'dropped' }, step.wallMs);
+  const ended = rolloutToWrite(state, known, step);
+  if (ended !== null) return ended;
+  // The next start repeats a trial, but not a rollout that has failed.
+  const trial = hasFailedRollout(wantedRevision(spec), spec, known) ? known.trial : null;
   // Tasks can wait for a fix, so their cluster always starts from zero with the newest version.
-  if (runsOnlyTasks(spec) || isSupersededWithoutProof(state)) return withoutVersions(known);
-  return proven === null || proven.isDormant ? null : { ...known, proven: { ...proven, isDormant: true }, trial: null };
+  if (runsOnlyTasks(spec) || isSupersededWithoutProof(state)) return withoutVersions(known, trial);
+  return proven === null || proven.isDormant ? null : { ...known, proven: { ...proven, isDormant: true }, trial };
 }
 
 /** Forgets the proven version, because the cluster must not return to it later. */
-const withoutVersions = (known: ReleaseRecord): ReleaseRecord | null =>
-  known.proven === null ? null : { ...known, ...EMPTY_RECORD };
+const withoutVersions = (known: ReleaseRecord, trial: ReleaseRecord['trial'] = null): ReleaseRecord | null =>
+  known.proven === null ? null : { ...known, ...EMPTY_RECORD, earlier: undefined, trial };
 
 function withProof(state: ReadonlyState, known: ReleaseRecord, step: Step): ReleaseRecord {
   const { spec } = state;
@@ -164,7 +175,7 @@ function withProof(state: ReadonlyState, known: ReleaseRecord, step: Step): Rele
   // A proof without its rollout would end the deployment.
   const startsRollout = lacksRollout(spec, known) && !isForNewerSpec(spec, known);
   const started = startsRollout ? advanceRollout(spec, noted, startEvent(state, step), step.wallMs) : noted;
-  return { ...started, proven: describeOwnVersion(state, step), previous: known.proven, trial: null };
+  return { ...withAccepted(spec, started, describeOwnVersion(state, step)), trial: null };
 }
 
 function withBrokenSubnets(state: ReadonlyState, known: ReleaseRecord, hasProof: boolean): ReleaseRecord | null {
@@ -179,8 +190,11 @@ function withAwakeVersion(state: ReadonlyState, known: ReleaseRecord): ReleaseRe
 
 function withTrial(state: Writable<'release'>, known: ReleaseRecord, step: Step): ReleaseRecord | null {
   if (state.phase !== 'serving') return null;
-  if (isRollbackDue(state, step) && releaseState(state.spec, known).state === 'failed')
-    return { ...known, trial: null };
+  if (isRollbackDue(state, step) && releaseState(state.spec, known).state === 'failed') {
+    // Lost nodes must not get the version during its next trial.
+    const noted = withFailedStarts(known, (one) => (isProofOf(state.spec, one) ? step.wallMs : one.failedStartMs));
+    return { ...(noted ?? known), trial: null };
+  }
   const trial = trialToReport(state, step);
   return trial && { ...known, trial };
 }
@@ -196,7 +210,7 @@ function isSupersededWithoutProof(state: ReadonlyState): boolean {
   return othersInSlot(state).some(({ meta }) => meta.workload === 'healthy' && isCurrent(meta.revision, spec));
 }
 
-function describeOwnVersion({ revision, spec, identity, release }: ReadonlyState, step: Step): ProvenVersion {
+function describeOwnVersion({ revision, spec, identity, release }: ReadonlyState, step: Step): JudgedVersion {
   const { templateId, templateVersion, templateDigest = null, rootVolume, pools } = spec.launch;
   const { instanceType, subnetId } = identity;
   // A node with an earlier machine image can stand for the spec's template: see release/drift.ts.
@@ -212,7 +226,9 @@ function describeOwnVersion({ revision, spec, identity, release }: ReadonlyState
     subnets: subnetsOf(pools),
     ...(subnetId == null ? {} : { pool: { instanceType, subnetId } }),
     workloads: storedWorkloads(spec),
-    ...(isRollback(spec, release.record) && { isRollback: true }),
+    ...(standingVersion(spec, release.record) && { isRollback: true }),
+    verdict: spec.deployment?.bakeTimeMs && needsRollout(spec, release.record) ? 'baking' : 'good',
+    deployedMs: activeRollout(spec, release.record)?.startedMs ?? wallMs(spec.changedMs ?? step.wallMs),
     instanceId: identity.id,
     atMs: step.wallMs,
   };

@@ -1,5 +1,6 @@
 /**
- * Replaces outdated nodes without ever reducing the number of serving nodes. When every slot serves, the outdated node
+ * Replaces outdated nodes without reducing the number of serving nodes, unless their version is rejected (rejected.ts).
+ * When every slot serves, the outdated node
  * in the lowest slot launches its replacement, or a batch of them (batch.ts). Once that is healthy, the old node drains as
  * `superseded` (interruption.ts), and the next slot follows. Unhealthy nodes go first, so that an update can repair
  * them, and together once the version is proven (recovery.ts). Each node runs the safety check before it starts its part.
@@ -30,6 +31,7 @@ import { requestedReplicas } from '../replicas/replica-layout.js';
 import type { Step } from '../step.js';
 import { batchSize, isBatchFull, mustWaitForPeers, releaseObsoleteReplacement, shrinkRefusedBatch } from './batch.js';
 import { recoveryOf } from './recovery.js';
+import { drainsBeforeReplacement, goesFirst } from './rejected.js';
 import { isRollbackDue } from './rollback.js';
 
 /** Carries out this node's part in a rolling update, if the node is outdated. */
@@ -40,6 +42,7 @@ export function reconcileUpdate(
   if (state.meta.workload === 'healthy') state.unhealthySinceMs = null;
   else state.unhealthySinceMs ??= step.nowMs;
   shrinkRefusedBatch(state, step);
+  if (drainsBeforeReplacement(state, step)) leave(state, 'update', null, step);
   if (isCurrent(state.revision, state.spec)) {
     releaseObsoleteReplacement(state);
     state.update = null;
@@ -195,7 +198,7 @@ const nodesToReplace = (state: ReadonlyState): readonly Member[] =>
 
 /**
  * True if this node is next in the update. A healthy node also waits until every slot serves. A broken one does not,
- * because its own slot may serve again only after the update.
+ * because its own slot may serve again only after the update, and neither does one with a rejected version.
  */
 function isOwnTurn(state: Writable<'blockedDisruption'>, step: Step): boolean {
   const isHealthy = state.meta.workload === 'healthy';
@@ -203,7 +206,7 @@ function isOwnTurn(state: Writable<'blockedDisruption'>, step: Step): boolean {
   // This node's slot has lost its older node, and first gets a new one with the version that worked.
   if (state.release.isOnTrial && state.repair.wantsReplacement) return false;
   if (mustWaitForPeers(state, isHealthy, step)) return false;
-  if (!isHealthy || everySlotServes(state, { countsSelf: true })) return true;
+  if (!isHealthy || goesFirst(state, state) || everySlotServes(state, { countsSelf: true })) return true;
   // The former version may be unable to fill the other slots. A trial takes no node away, so the wait is limited.
   const { blockedDisruption: blocked, release, spec } = state;
   const isOverdue =

@@ -1,4 +1,5 @@
 import type { AlarmView } from '../../cloud/calls.js';
+import type { RolloutEvent } from '../../release/rollout-events.js';
 import type { NodeFailure } from '../../release/rollout-format.js';
 import type { MonoMs, WallMs } from '../../time.js';
 import { LONG_AGO } from '../step.js';
@@ -15,6 +16,10 @@ export class RolloutWatch {
   alarms: AlarmReading | null = null;
   /** Why the calls to CloudWatch fail, and since when, or null if the last one has succeeded. */
   alarmError: { readonly text: string; readonly sinceMs: MonoMs } | null = null;
+  /** The last time in which this node has watched the version without a break: see bake-time.ts. */
+  observed: { readonly fromMs: WallMs; readonly untilMs: WallMs } | null = null;
+  /** The failure that this node has seen. It stands even if its cause is over before S3 takes the report. */
+  failed: RolloutEvent | null = null;
   /** The IDs of the live nodes according to EC2, or null if the node has not just asked for them. */
   listedIds: readonly string[] | null = null;
   /** The health of this node's workloads during the rollout, by their name. */

@@ -12,24 +12,32 @@ import {
   activeRollout,
   currentRollout,
   isForNewerSpec,
-  isRollback,
-  isWatched,
+  isRestored,
+  isUnwanted,
   type RolloutState,
   rolloutState,
 } from '../../release/rollout.js';
-import { advanceRollout, type RolloutEvent, type Start } from '../../release/rollout-events.js';
+import { advanceRollout, hasRejectedRun, type RolloutEvent, type Start } from '../../release/rollout-events.js';
 import { MAX_LINE_LENGTH, type Rollout } from '../../release/rollout-format.js';
+import { hasWorked } from '../../release/versions.js';
 import { rendezvousRank } from '../../rng.js';
 import { findNodes, isLiveNode } from '../../slots/nodes.js';
+import { isWatched } from '../../spec/deployment.js';
 import { isCurrent, wantedRevision } from '../../spec/revision.js';
-import { type Spec, slotsOf } from '../../spec/spec.js';
+import type { Spec } from '../../spec/spec.js';
 import { after, type WallMs, wallMs } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { awsTimeMs } from '../aws-time.js';
 import { isCallPending, sendCall } from '../calls.js';
 import { isCanary } from '../health/canary-state.js';
-import { runsEverywhere } from '../replicas/reported-replicas.js';
 import type { Step } from '../step.js';
+import {
+  hasOutdatedMember,
+  hasSlotWithoutMember,
+  noteObservation,
+  observationEvent,
+  servesEverywhere,
+} from './bake-time.js';
 import { failureEvent, isSharedWithFormerVersion, judgeFailures, trackFailures } from './late-failures.js';
 import { RolloutWatch } from './rollout-state.js';
 import { type Finding, fetchLogTail } from './trial.js';
@@ -40,24 +48,28 @@ const WATCHERS = 2;
 /** Makes the calls of a watcher, and follows the health of this node's workloads. */
 export function watchRollout(state: Writable<'release' | 'calls' | 'update'>, step: Step): void {
   const { spec, release } = state;
-  if (!isWatched(spec) && !hasLeftRollout(spec, release.record)) {
+  if (!isWatched(spec) && !hasLeftRollout(spec, release.record) && !hasRejectedRun(release.record?.rollout)) {
     release.watch = null;
     return;
   }
   const rollout = activeRollout(spec, release.record);
-  const key = rollout === null ? `spec ${spec.version}` : `${rollout.revision} ${rollout.startedMs}`;
+  const key =
+    rollout === null ? `spec ${spec.version}` : `${rollout.revision} ${rollout.resumedMs ?? rollout.startedMs}`;
   if (release.watch?.key !== key) release.watch = new RolloutWatch(key);
   const { watch } = release;
   const isProven = rollout !== null && isProofOf(spec, release.record?.proven);
   const isJudged = isProven && state.phase === 'serving' && isCurrent(state.revision, spec);
   watch.failure = isJudged && !release.isOnTrial && !isCanary(state) ? trackFailures(state, watch, step) : null;
-  if (isProven && state.update?.isHalted) handleHalt(state, watch, step);
+  // A rollback that halts is tried again instead: see rollback.ts.
+  if (isProven && state.update?.isHalted && !isRestored(spec, release.record)) handleHalt(state, watch, step);
+  if (rollout !== null) watch.failed ??= findFailure(state, watch, rollout, step);
   if (state.phase === 'checking' || step.scheduleIfFuture(watch.dueMs)) return;
   watch.dueMs = step.wakeIn(rollout === null ? state.timings.specPollMs : state.timings.recheckMs);
   watch.isWatcher = isWatcher(state);
   if (!watch.isWatcher) return;
   const names = alarmsToRead(state);
   if (names.length > 0) readAlarms(state, watch, names, step);
+  else noteObservation(state, watch, awsTimeMs(state, step));
   watch.listedIds = null;
   if (isProven && !hasOutdatedMember(state) && hasSlotWithoutMember(state)) listNodes(state, watch, step);
 }
@@ -93,7 +105,8 @@ function alarmsToRead({ spec, release }: ReadonlyState): readonly string[] {
 function readAlarms(state: Writable<'calls'>, watch: RolloutWatch, names: readonly string[], step: Step): void {
   if (isCallPending(state, 'alarms')) return;
   const atMs = awsTimeMs(state, step);
-  const handle = (_: unknown, outcome: Outcome<'readAlarms'>, later: Step): void => {
+  const handle = (node: ReadonlyState, outcome: Outcome<'readAlarms'>, later: Step): void => {
+    if (outcome.ok) noteObservation(node, watch, atMs);
     watch.alarms = outcome.ok ? { names, found: outcome.value, atMs } : null;
     const sinceMs = watch.alarmError?.sinceMs ?? later.nowMs;
     watch.alarmError = outcome.ok ? null : { text: `${outcome.error.code}: ${outcome.error.message}`, sinceMs };
@@ -117,14 +130,23 @@ export function rolloutToWrite(state: Writable<'release'>, record: ReleaseRecord
   return event && advanceRollout(state.spec, record, event, recordTimeMs(state, step));
 }
 
-const recordTimeMs = (state: ReadonlyState, step: Step): WallMs => wallMs(Math.round(awsTimeMs(state, step)));
+export const recordTimeMs = (state: ReadonlyState, step: Step): WallMs => wallMs(Math.round(awsTimeMs(state, step)));
 
 function findEvent(state: Writable<'release'>, watch: RolloutWatch, step: Step): RolloutEvent | null {
   const { spec } = state;
   const { record } = state.release;
   const now = rolloutState(spec, record);
   const isRunning = now.phase === 'replacing' || now.phase === 'baking';
-  if (!watch.isWatcher) return isRunning ? findOwnFailure(state, watch, now.rollout, step) : null;
+  // A failure comes last, so that the record has the reports that explain it.
+  const news =
+    isRunning &&
+    ((watch.isWatcher && findAlarmChange(state, watch, now.rollout, step)) ||
+      (watch.failure && failureEvent(now.rollout, watch.failure)) ||
+      watch.failed);
+  if (news) return news;
+  if (spec.desired === 0 && isRunning) return { type: 'dropped' };
+  if (!watch.isWatcher) return null;
+  if (hasRejectedRun(record?.rollout) && areRejectedNodesGone(state, step)) return { type: 'rejected-nodes-gone' };
   switch (now.phase) {
     case 'none':
       return hasLeftRollout(spec, record) ? { type: 'left' } : null;
@@ -132,22 +154,23 @@ function findEvent(state: Writable<'release'>, watch: RolloutWatch, step: Step):
       return awaitsPeers(state, step) ? null : startEvent(state, step);
     case 'replacing':
     case 'baking':
-      return (
-        findAlarmChange(state, watch, now.rollout, step) ??
-        findFailingAlarm(state, watch, now.rollout, false, step) ??
-        findOwnFailure(state, watch, now.rollout, step) ??
-        (isProofOf(spec, record?.proven) ? findProgress(state, watch, now, step) : null)
-      );
+      return isProofOf(spec, record?.proven) ? findProgress(state, watch, now, step) : null;
     case 'ended':
       return findClearedAlarm(watch, now.rollout);
   }
 }
 
-/** True if the record has yet to say that the spec has left the version of the last rollout, or has rolled one back. */
-function hasLeftRollout(spec: Spec, record: ReleaseRecord | null): boolean {
-  if (record?.rollout === undefined || currentRollout(spec, record) !== null) return false;
-  if (record.rollout.isPast !== true) return true;
-  return isWatched(spec) && isRollback(spec, record) && record.proven !== null && record.proven.isRolledBack !== true;
+/** True if the record has yet to say that the spec has left the version of the last rollout. */
+const hasLeftRollout = (spec: Spec, record: ReleaseRecord | null): boolean =>
+  record?.rollout !== undefined && !record.rollout.isPast && currentRollout(spec, record) === null;
+
+/** The last nodes of a cluster report this in advance, because nobody could afterwards. */
+function areRejectedNodesGone(state: ReadonlyState, step: Step): boolean {
+  const { spec, release, gossip } = state;
+  const isWanted = ({ meta: { revision } }: Member): boolean =>
+    !isUnwanted(revision, spec, release.record) &&
+    (isCurrent(revision, spec) || hasWorked(revision, spec, release.record));
+  return spec.desired === 0 || (liveMembers(gossip).every(isWanted) && !awaitsPeers(state, step));
 }
 
 /** A new agent that has met no peer yet would take the cluster for down, and its rollout would ignore the alarms. */
@@ -186,14 +209,14 @@ function failedEvent(
   return log && { type: 'failed', trial: { ...facts, ...finding, reason, log }, alarms };
 }
 
-function findOwnFailure(
+function findFailure(
   state: Writable<'release'>,
   watch: RolloutWatch,
   rollout: Rollout,
   step: Step,
 ): RolloutEvent | null {
-  const report = watch.failure && failureEvent(rollout, watch.failure);
-  if (report !== null) return report;
+  const byAlarm = findFailingAlarm(state, watch, rollout, false, step);
+  if (byAlarm !== null) return byAlarm;
   const finding = explainFailure(state, watch, rollout);
   return finding && failedEvent(state, finding, [], step);
 }
@@ -261,38 +284,13 @@ function findProgress(
   const { rollout } = now;
   if (hasOutdatedMember(state)) return now.phase === 'baking' ? { type: 'outdated-node-found' } : null;
   if (now.phase === 'replacing') return servesEverywhere(state, watch, rollout) ? { type: 'serves-everywhere' } : null;
+  const observation = observationEvent(state, watch, rollout);
+  if (observation !== null) return observation;
   // An alarm can fire in the last second, and one that cannot be read may be firing.
-  const checkedMs = alarmsToRead(state).length === 0 ? awsTimeMs(state, step) : (watch.alarms?.atMs ?? 0);
+  const checkedMs = watch.observed?.untilMs ?? 0;
   if (checkedMs < now.endsMs || !servesEverywhere(state, watch, rollout)) return null;
   // The report of that failure only waits for its log.
   if (explainFailure(state, watch, rollout) !== null) return null;
-  return findFailingAlarm(state, watch, rollout, true, step) ?? { type: 'baked' };
-}
-
-/** A node that drains counts too, because it can run its workloads for as long as its tasks take. */
-const hasOutdatedMember = ({ gossip, spec }: ReadonlyState): boolean =>
-  liveMembers(gossip).some(({ meta }) => !isCurrent(meta.revision, spec));
-
-function hasSlotWithoutMember({ gossip, spec }: ReadonlyState): boolean {
-  const occupied = new Set(liveMembers(gossip).map(({ meta }) => meta.slotLaunch.slot));
-  return [...slotsOf(spec)].some((slot) => !occupied.has(slot));
-}
-
-/**
- * True if each slot has a healthy node. Neither a shortage nor a single sick node may hold up a deployment, so a slot
- * can also be empty, or have a node that is known to fail while the same workload serves elsewhere. EC2 must confirm an
- * empty slot, because its node may be booting, or may be outdated and cut off by a partition.
- */
-function servesEverywhere(state: ReadonlyState, { listedIds }: RolloutWatch, { failures }: Rollout): boolean {
-  const { spec, gossip } = state;
-  const members = liveMembers(gossip);
-  const isHealthy = ({ meta }: Member): boolean => meta.workload === 'healthy';
-  const isExcused = ({ id }: Member): boolean =>
-    failures.some((one) => one.instanceId === id && one.keepsFailing && runsEverywhere(spec, one.workload));
-  const slotOf = ({ meta }: Member): number => meta.slotLaunch.slot;
-  const settled = new Set(members.filter((member) => isHealthy(member) || isExcused(member)).map(slotOf));
-  const slots = slotsOf(spec);
-  if (!members.some(isHealthy) || members.some((one) => slots.has(slotOf(one)) && !settled.has(slotOf(one))))
-    return false;
-  return !hasSlotWithoutMember(state) || (listedIds?.every((id) => members.some((one) => one.id === id)) ?? false);
+  watch.failed = findFailingAlarm(state, watch, rollout, true, step);
+  return watch.failed ?? { type: 'baked' };
 }

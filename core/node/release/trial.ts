@@ -11,7 +11,7 @@ import { lastTrial, MAX_LOG_LINES, releaseState, type Trial } from '../../releas
 import { MAX_LINE_LENGTH } from '../../release/rollout-format.js';
 import { isCurrent, wantedRevision } from '../../spec/revision.js';
 import { countText } from '../../text/format.js';
-import { after } from '../../time.js';
+import { after, type MonoMs } from '../../time.js';
 import { SECOND_MS } from '../../units.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { describeTargetHealth, findUnconfirmedTarget } from '../health/target-health.js';
@@ -38,7 +38,7 @@ export function trialToReport(state: Writable<'release'>, step: Step): Trial | n
   if (recorded.state !== 'pending') return null;
   const isCandidate = isCurrent(state.revision, spec);
   const finding = isCandidate
-    ? findOwnProblem(state, step)
+    ? findOwnProblem(state, release.unprovenSinceMs ?? step.nowMs, step)
     : (explainHaltedUpdate(state) ?? explainRefusal(state, step));
   // As long as the version still has time, the first report is enough.
   if (finding === null || (!finding.hasFailed && recorded.trial !== null)) return null;
@@ -73,9 +73,8 @@ function awaitsOtherZone(state: ReadonlyState, { workload }: Finding, first: Tri
 }
 
 /** Finds the problem of this node's workloads, once it has had `brokenMs` to go away. */
-function findOwnProblem(state: ReadonlyState, step: Step): Finding | null {
-  const { timings, spec, identity, release } = state;
-  const sinceMs = release.unprovenSinceMs ?? step.nowMs;
+export function findOwnProblem(state: ReadonlyState, sinceMs: MonoMs, step: Step): Finding | null {
+  const { timings, spec, identity } = state;
   if (step.scheduleIfFuture(after(sinceMs, timings.brokenMs))) return null;
   const instanceId = identity.id;
   const unhealthy = [...state.workloads].filter(

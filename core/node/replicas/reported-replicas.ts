@@ -3,6 +3,7 @@
  * the spec of the member's revision. To read a mask, a node must therefore know that revision's workloads.
  */
 import type { Member, Meta } from '../../gossip/member.js';
+import { acceptedVersions } from '../../release/verdicts.js';
 import { digestOf } from '../../spec/revision.js';
 import type { Spec } from '../../spec/spec.js';
 import type { ReadonlyState } from '../access.js';
@@ -86,7 +87,7 @@ export function reachableReplicaNames(state: ReadonlyState, member: Member): rea
 
 /** The workloads of the versions in the release record, by their digest. */
 export function recordedNames({ release }: ReadonlyState): ReadonlyMap<string, readonly string[]> {
-  const versions = [release.record?.previous, release.record?.proven].flatMap((version) => version ?? []);
+  const versions = acceptedVersions(release.record);
   // The workloads were validated when the record was parsed.
   const namesIn = (workloads: unknown): string[] => (workloads as readonly { name: string }[]).map(({ name }) => name);
   return new Map(versions.map(({ revision, workloads }) => [digestOf(revision), namesIn(workloads)]));

@@ -7,6 +7,8 @@
 import { liveMembers } from '../../gossip/gossip.js';
 import type { Member, Message } from '../../gossip/member.js';
 import { hasEarlierRules } from '../../gossip/rules.js';
+import type { ReleaseRecord } from '../../release/record.js';
+import { isUnwanted } from '../../release/rollout.js';
 import { poolName } from '../../safety/check.js';
 import { isLargeChange, loadTag, meanLoad } from '../../scaling/measured.js';
 import { fitsNoSize } from '../../scaling/packing.js';
@@ -165,7 +167,7 @@ function decideSlots(
   const isSettled = resize === null && scaling.record?.desired === spec.desired;
   if (isSettled && scaledTasks(spec) === null) return null;
   const busyNodes = [...scaling.reports].flatMap(([id, { running }]) => (running > 0 ? id : []));
-  const removable = removableSlots(spec, live, new Set(busyNodes));
+  const removable = removableSlots(spec, live, new Set(busyNodes), state.release.record);
   const plan = planForTasks(state, desired, { live, removable }, step);
   if (plan !== null) {
     const load = scaling.usage.openTasks?.count ?? null;
@@ -276,19 +278,25 @@ const bySlotThenId = (a: Member, b: Member): number =>
 
 /**
  * The slots in the order in which a scale-in removes them: empty slots, then idle nodes, then busy nodes. Among idle or
- * busy nodes, those of the fullest zone come first, and then those that are at risk or on-demand.
- * The slots that always use on-demand capacity come last.
+ * busy nodes, those with a rejected version come first, then those of the fullest zone, and then those that are at risk
+ * or on-demand. The slots that always use on-demand capacity come last.
  *
  * @param busyNodes the instance IDs of the nodes that run tasks
  */
-export function removableSlots(spec: Spec, live: readonly Member[], busyNodes: ReadonlySet<string>): number[] {
+export function removableSlots(
+  spec: Spec,
+  live: readonly Member[],
+  busyNodes: ReadonlySet<string>,
+  record: ReleaseRecord | null = null,
+): number[] {
   const holders = new Map<number, Member>();
   for (const member of live) if (member.meta.leaving === null) holders.set(member.meta.slotLaunch.slot, member);
   const isBalanced = balancesZones(spec);
   const candidates = [...slotsOf(spec)].map((slot) => {
     const holder = holders.get(slot);
     const baseCost = slot < (spec.launch.onDemandBase ?? 0) ? 3 : 0;
-    const cost = baseCost + (holder === undefined ? 0 : busyNodes.has(holder.id) ? 2 : 1);
+    const discount = holder !== undefined && isUnwanted(holder.meta.revision, spec, record) ? 0.5 : 0;
+    const cost = baseCost + (holder === undefined ? 0 : busyNodes.has(holder.id) ? 2 : 1) - discount;
     const isPreferred = holder?.meta.standby === 'keep' || holder?.meta.lifecycle === 'on-demand';
     return { slot, cost, zone: holder?.meta.zone, order: isPreferred ? 0 : 1, zoneSize: 0 };
   });

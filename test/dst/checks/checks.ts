@@ -12,6 +12,7 @@
  * world (causes.ts) that the status names.
  */
 import type { NodeEffect } from '../../../core/node/port.js';
+import type { ReleaseRecord } from '../../../core/release/record.js';
 import type { SizeRecord } from '../../../core/scaling/size.js';
 import { slotsOf } from '../../../core/spec/spec.js';
 import { HOUR_MS, MINUTE_MS } from '../../../core/units.js';
@@ -38,6 +39,7 @@ import { checkClaims, illnessConcerns } from './status.js';
 import { workingPools } from './supply.js';
 import { SurgeChecks } from './surge.js';
 import { taskConcerns } from './task-concerns.js';
+import { VerdictChecks } from './verdicts.js';
 import { VersionChecks } from './versions.js';
 import { Violation } from './violation.js';
 
@@ -66,6 +68,7 @@ export class Checks {
   readonly surge: SurgeChecks;
   readonly canaries: CanaryChecks;
   readonly versions: VersionChecks;
+  readonly verdicts: VerdictChecks;
   readonly rollouts: RolloutChecks;
   readonly reconciler: ReconcilerChecks;
   readonly patience: PatienceChecks;
@@ -96,6 +99,7 @@ export class Checks {
     this.nodes = new NodeChecks(world);
     this.leases = new LeaseChecks(world);
     this.versions = new VersionChecks(world);
+    this.verdicts = new VerdictChecks(world);
     this.rollouts = new RolloutChecks(world);
     this.disturbances = new Disturbances(world.queue);
     this.launches = new LaunchChecks(world);
@@ -119,7 +123,14 @@ export class Checks {
     if (effect.code === 'leaving') this.canaries.onLeaving(machine.node);
   }
 
+  onRecord(record: ReleaseRecord | null): void {
+    this.rollouts.onRecord(record);
+    this.patience.onRecord(record);
+    this.verdicts.onRecord(record);
+  }
+
   everySecond(): void {
+    this.verdicts.everySecond();
     this.patience.everySecond();
     this.nodes.everySecond();
     this.rollouts.everySecond();
@@ -239,6 +250,7 @@ export class Checks {
       ...illnessConcerns(situation),
       ...this.canaries.concerns(situation),
       ...this.rollouts.concerns(),
+      ...this.verdicts.concerns(),
       ...this.reconciler.concerns(),
     ];
     const keyOf = ({ check, text, progress }: Concern): string => `${check}: ${text} ${progress ?? ''}`;

@@ -25,10 +25,12 @@ export class DeploymentFacts {
   /**
    * - new: its version must be judged, for the first time or again
    * - same: it keeps the version of the deployment before it
-   * - rollback: it returns to the version that was accepted before the current one
+   * - rollback: it returns to an earlier good version
    * - accepted: it returns to the current one, because its successor has failed or has not been accepted yet
+   * - resumed: it returns to a version whose bake time was cut short
+   * - unsure: the agents may have missed the rollback of its version
    */
-  readonly kind: 'new' | 'same' | 'rollback' | 'accepted';
+  readonly kind: 'new' | 'same' | 'rollback' | 'accepted' | 'resumed' | 'unsure';
   /** When the version was deployed. A spec that no agent has read does not interrupt it. */
   readonly sinceMs: number;
   /** True if the agents may have found no healthy node when they read the spec. */
@@ -49,11 +51,13 @@ export class DeploymentFacts {
     const lastOther = earlier.findLastIndex((one) => !hasVersion(one) && one.#knownForMs >= NOTED_MS);
     const continued = earlier.slice(lastOther + 1).find(hasVersion);
     this.sinceMs = continued?.sinceMs ?? startedMs;
-    // versions.ts checks which versions the record accepts.
-    const { proven, previous } = world.releaseRecord ?? {};
+    const { verdicts } = world.checks;
+    const state = verdicts.stateOf(spec);
     if (continued !== undefined) this.kind = 'same';
-    else if (isProofOf(spec, proven)) this.kind = earlier[lastOther]?.kind === 'rollback' ? 'new' : 'accepted';
-    else this.kind = isProofOf(spec, previous) && !proven?.isRollback ? 'rollback' : 'new';
+    else if (state === 'good') this.kind = isProofOf(spec, world.releaseRecord?.proven) ? 'accepted' : 'rollback';
+    else if (verdicts.isReturn(spec)) this.kind = 'resumed';
+    else this.kind = verdicts.mayReturn(spec) ? 'unsure' : 'new';
+    verdicts.onDeployment(spec);
     const isDown = ({ machine, lastServedMs }: Node): boolean =>
       machine?.isSick === true && startedMs - (lastServedMs ?? startedMs) > DETECTION_MS;
     this.#sick = world.live.every(isDown) ? world.live : [];
@@ -74,6 +78,7 @@ export class DeploymentFacts {
       const isBlind = checks.disturbances.lastBlindMs > queue.nowMs - DETECTION_MS;
       const isRead = machines.length > 0 && machines.every(({ controller }) => controller.spec.version >= spec.version);
       if (isRead && !isBlind && this.#world.slots.size > 0) this.#knownForMs += 1_000;
+      if (this.#knownForMs >= NOTED_MS) checks.verdicts.onDeploymentKnown();
       this.mayBeInOutage ||= isBlind || !machines.some(({ controller }) => controller.meta.workload === 'healthy');
     }
     if (!live.some(({ isIll }) => isIll)) return;

@@ -12,6 +12,7 @@ import { MEMORY_MIB, targetGroupArn, WORKER_STOP_MS } from '../world/setup.js';
 import type { World } from '../world/world.js';
 import { immovableTasks } from './causes.js';
 import { isPausedNow } from './supply.js';
+import { promisedSurge } from './surge.js';
 import { Violation } from './violation.js';
 
 /**
@@ -183,6 +184,7 @@ export class NodeChecks {
       throw unsafe(`${node.name} leaves a slot that the cluster requires`);
     }
     if (cause === 'scale-in' && !isSizeLost) this.#checkHarm(node, 'a scale-in drains');
+    if (cause === 'scale-in') this.#world.checks.verdicts.onScaleIn(node);
     const isHeld = this.#othersInSlot(node).some(({ endedMs }) => nowMs - (endedMs ?? nowMs) < STALE_VIEW_MS);
     if ((cause === 'surplus' || cause === 'superseded') && !isHeld) {
       throw unsafe(`${node.name} leaves its slot as ${cause}, but no other node holds it`);
@@ -212,20 +214,24 @@ export class NodeChecks {
 
   /** Synkti ends a node that serves only if the service keeps its size without it. */
   #checkHarm(node: Node, action: string): void {
-    const { slots, queue, nodes, setup } = this.#world;
+    const { slots, queue, nodes, setup, spec, checks } = this.#world;
     const { machine } = node;
     if (!machine?.isServing || !machine.isResponsive || node.record.interruption !== null) return;
     // The time of the last service is updated only once per second.
     const seemsToServe = ({ machine, lastServedMs }: Node): boolean =>
       machine?.isServing === true || (lastServedMs !== null && queue.nowMs - lastServedMs < STALE_VIEW_MS);
     if (this.#othersInSlot(node).some(seemsToServe)) return;
-    if (!this.#wasRemoved(node.slot))
+    // Other slots can serve in place of a node with a rejected version.
+    const isRejected = checks.verdicts.maySeemRejected(node) && action.includes('update');
+    if (!this.#wasRemoved(node.slot) && !isRejected)
       throw new Violation('No harm', `${action} the healthy ${node.name}, and no other node of its slot is healthy`);
     const required = [...slots].filter((slot) => !this.#wasRemoved(slot) && !isForTasks(this.#world, slot)).length;
     const left = new Set(
       [...nodes.values()].filter((one) => one !== node && seemsToServe(one)).map(({ slot }) => slot),
     );
-    if (setup.hasWeb && left.size < required)
+    const surge = Math.ceil((slots.size * (spec.deployment?.maxSurgePercent ?? 0)) / 100);
+    const spared = isRejected ? Math.max(0, Math.min(surge - promisedSurge(this.#world), slots.size / 4)) : 0;
+    if (setup.hasWeb && left.size < required - spared)
       throw new Violation(
         'No harm',
         `${action} the healthy ${node.name}, which leaves ${left.size} of ${required} nodes`,

@@ -4,6 +4,7 @@
  * - One that succeeds without a reservation has served on all nodes for the bake time, without an alarm or a late death.
  * - A rollout fails only by an alarm that counts, or by workloads that fail on its nodes and not on the others.
  * - A version that is deployed again is judged like a new one.
+ * - A failure that a node has seen fails the deployment, and an alarm of a rejected version must have cleared.
  * - Neither a first deployment nor a rollback is judged by an alarm.
  * - A deployment does not keep waiting while an alarm fires, while its nodes are dead, or after its bake time.
  */
@@ -41,6 +42,7 @@ export class RolloutChecks {
   readonly #first = new Set<Deployment>();
   /** The alarms that have failed a rollout, and those that were firing beside them. */
   readonly #fatal = new Map<Firing, 'named' | 'beside'>();
+  readonly #failedDeployments = new Set<Deployment>();
   readonly #facts = new Map<Deployment, DeploymentFacts>();
   readonly #world: World;
   #lastFailureMs: number | undefined;
@@ -60,6 +62,8 @@ export class RolloutChecks {
     const [before, last] = [stack.history.at(-2), stack.history.at(-1)];
     if (before === undefined || last === undefined || !checks.hasKeptRecords) return false;
     const { kind } = this.#factsOf(last);
+    if (kind === 'resumed')
+      return checks.verdicts.isReturn(last.spec) && checks.verdicts.stateOf(before.spec) !== 'untried';
     return kind === 'rollback' || (kind === 'accepted' && this.#failed.has(versionOf(before.spec)));
   }
 
@@ -87,6 +91,7 @@ export class RolloutChecks {
       alarm === undefined ? this.#isAtFault(one, failures.at(-1)?.workload) : this.#mayFailBy(one, alarm),
     );
     if (justified.length === 0) throw new Violation('Progress', `a rollout fails without a true reason (${reason})`);
+    if (recent.length === 1 && stack.current !== null) this.#failedDeployments.add(stack.current);
     for (const { spec } of justified) this.#failed.add(versionOf(spec));
     for (const firing of alarms.firings.filter(({ untilMs }) => alarm !== undefined && untilMs === null))
       this.#fatal.set(firing, firing.name === alarm ? 'named' : (this.#fatal.get(firing) ?? 'beside'));
@@ -121,8 +126,31 @@ export class RolloutChecks {
     const hasBaked = this.#nowMs - sinceMs >= (deployment.spec.deployment?.bakeTimeMs ?? 0);
     const counts = (firing: Firing): boolean =>
       firing.fromMs > sinceMs + (isInOutage ? OUTAGE_ALARM_MS : 0) ||
-      (this.#fatal.has(firing) && hasBaked && !isInOutage);
+      ((this.#fatal.has(firing) || this.#mayBeOfRejected(firing)) && hasBaked && !isInOutage);
     return alarms.firings.some((firing) => firing.name === alarm && counts(firing));
+  }
+
+  /** True if the alarm began between the deployment of a version that did not stand, and the end of its nodes. */
+  #mayBeOfRejected({ fromMs }: Firing): boolean {
+    const { stack, nodes, checks } = this.#world;
+    return stack.history.some(({ spec, startedMs }, index) => {
+      const own = [...nodes.values()].filter((node) => runs(node, spec));
+      const hasStood =
+        checks.verdicts.stateOf(spec) === 'good' && !own.some((one) => checks.verdicts.maySeemRejected(one));
+      const leftMs = stack.history[index + 1]?.startedMs;
+      const goneMs = Math.max(
+        leftMs ?? 0,
+        checks.disturbances.lastBlindMs,
+        ...own.map(({ endedMs }) => endedMs ?? fromMs),
+      );
+      return leftMs !== undefined && !hasStood && startedMs < fromMs && fromMs < goneMs + 2 * REACTION_MS;
+    });
+  }
+
+  #isOfRejected({ fromMs }: Firing): boolean {
+    return [...this.#world.checks.verdicts.rejectedNodes].some(
+      ({ firstServedMs, lastServedMs }) => (firstServedMs ?? fromMs) < fromMs && fromMs < (lastServedMs ?? 0),
+    );
   }
 
   /** The status names an alarm that has fired throughout a deployment that has succeeded. */
@@ -141,7 +169,11 @@ export class RolloutChecks {
 
   onResponse(deployment: Deployment, { status, reason }: StackResponse): void {
     const { spec } = deployment;
-    if (status === 'FAILED' || reason.includes(NOT_BAKED) || !this.#isNew(deployment)) return;
+    const { checks, alarms, nodes } = this.#world;
+    if (status === 'FAILED' || !checks.hasKeptRecords) return;
+    if (this.#failedDeployments.has(deployment) && checks.disturbances.lastBlindMs < this.#nowMs - REACTION_MS)
+      throw new Violation('No harm', 'a deployment succeeds although its rollout has failed');
+    if (reason.includes(NOT_BAKED) || !['new', 'resumed'].includes(this.#factsOf(deployment).kind)) return;
     const bakeTimeMs = spec.deployment?.bakeTimeMs ?? 0;
     const others = [...this.#world.nodes.values()].filter((node) => node.machine !== null && !runs(node, spec));
     const servedMs = this.#nowMs - Math.max(deployment.startedMs, ...others.map((node) => node.lastServedMs ?? 0));
@@ -152,9 +184,24 @@ export class RolloutChecks {
     if (servedMs < bakeTimeMs - REACTION_MS / 2) fail(`after ${timeText(servedMs)} on all nodes`);
     const missed = this.#countingAlarms(deployment).find(({ fromMs }) => fromMs < this.#nowMs - REACTION_MS);
     if (missed?.untilMs === null) fail(`although an alarm fires (${missed.name})`);
-    const lasting = [...this.#fatal].find(([{ untilMs }, role]) => role === 'named' && untilMs === null)?.[0];
-    if (lasting !== undefined && this.#isJudgedByAlarms(deployment) && !this.#factsOf(deployment).mayBeInOutage)
-      fail(`although the alarm of a failed rollout still fires (${lasting.name})`);
+    // A response can get lost, and so can the node that has got it.
+    const hasWitness = [...nodes.values()].every(
+      ({ wasHit, endedMs }) => !wasHit || (endedMs ?? this.#nowMs) < deployment.startedMs,
+    );
+    if (missed !== undefined && missed.reads > 4 && hasWitness)
+      fail(`although a node has seen an alarm (${missed.name})`);
+    const lasting = alarms.firings.find(
+      (one) =>
+        one.untilMs === null &&
+        (this.#fatal.get(one) === 'named' || (one.fromMs < deployment.startedMs && this.#isOfRejected(one))),
+    );
+    if (
+      lasting !== undefined &&
+      this.#isNew(deployment) &&
+      this.#isJudgedByAlarms(deployment) &&
+      !this.#factsOf(deployment).mayBeInOutage
+    )
+      fail(`although the alarm of a rejected version still fires (${lasting.name})`);
     const isOld = (node: Node): boolean => this.#nowMs - (node.firstServedMs ?? this.#nowMs) > FLAW_MS + REACTION_MS;
     const old = this.#world.live.filter((node) => runs(node, spec) && isOld(node));
     if (
@@ -267,7 +314,7 @@ export class RolloutChecks {
   /** The times in which an alarm has fired that was quiet at the start of the deployment. */
   #countingAlarms(deployment: Deployment): Firing[] {
     const { alarms, spec } = this.#world;
-    if (!this.#isJudgedByAlarms(deployment)) return [];
+    if (!this.#isNew(deployment) || !this.#isJudgedByAlarms(deployment)) return [];
     // The spec can change again before an agent has read it, and that change then counts as the start.
     const startMs = Math.max(deployment.startedMs, (this.#world.cloud.parameter?.changedMs ?? 0) - this.#world.epochMs);
     const quietMs = startMs + (this.#factsOf(deployment).mayBeInOutage ? OUTAGE_ALARM_MS : 0);

@@ -22,7 +22,7 @@ interface Exchange {
 }
 
 /** The promise of the manual, for the size that the cluster has now. */
-function promisedSurge({ spec, slots, live, setup }: World): number {
+export function promisedSurge({ spec, slots, live, setup }: World): number {
   const share = Math.ceil((slots.size * (spec.deployment?.maxSurgePercent ?? 0)) / 100);
   const freeNodes = (spec.scaling?.max ?? Number.POSITIVE_INFINITY) - slots.size;
   const vCpus = [...slots].map((slot) => live.findLast((node) => node.slot === slot)?.vCpus ?? 0);

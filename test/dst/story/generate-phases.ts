@@ -4,6 +4,7 @@
  */
 
 import { seededRng, shuffled } from '../../../core/rng.js';
+import { INCIDENTS } from './episodes/incidents.js';
 import { HANGS, LAUNCHES } from './episodes/launches.js';
 import { BATCHES, ONE_NODE, TRIALS, WATCHED } from './episodes/releases.js';
 import { BUSY_NODES, FULL_NODES, ILLNESSES, REPLICAS } from './episodes/repairs.js';
@@ -11,6 +12,7 @@ import { GPUS, IDLE_NODES, OLD_NODES, ONE_POOL, WATCHED_REPLICAS } from './episo
 import { LIMITS, LOAD, SERVICE_WITH_TASKS, SIZES } from './episodes/sizes.js';
 import { CLOSED_SLOTS, FAILED_STARTS, SLOW_STARTS, STARTING_REPLICAS } from './episodes/starts.js';
 import { ALIKE_NODES, UPKEEP } from './episodes/upkeep.js';
+import { narrowStory } from './generate-narrow.js';
 import { isSetupLine, NEXT, type Story } from './play.js';
 import { type Activity, Writer } from './writer.js';
 
@@ -49,6 +51,7 @@ const TABLES = [
   { period: 12, remainders: [0, 3, 6, 8, 9, 10], round: MAIN_ROUND },
   { period: 24, remainders: [14, 17], round: roundOf([SLOW_STARTS, FAILED_STARTS, STARTING_REPLICAS, CLOSED_SLOTS]) },
   { period: 48, remainders: [2], round: roundOf([ONE_POOL]) },
+  { period: 24, remainders: [23], round: roundOf([INCIDENTS]), sparesNarrow: true },
 ];
 
 const anyFault = (w: Writer): string =>
@@ -63,6 +66,8 @@ const anyFault = (w: Writer): string =>
 export function phaseStory(seed: number): Story | null {
   const table = TABLES.find(({ period, remainders }) => remainders.includes(seed % period));
   if (table === undefined) return null;
+  // Narrow stories are rare, and only they vary some options.
+  if (table.sparesNarrow && narrowStory(seed) !== null) return null;
   const { period, remainders, round } = table;
   const turn = Math.floor(seed / period) * remainders.length + remainders.indexOf(seed % period);
   const dealt = round[turn % round.length];

@@ -5,7 +5,8 @@ import { fillSlots } from '../../../core/fallback/fill.js';
 import { EMPTY_RECORD, RELEASE_KEY, releaseText } from '../../../core/release/record.js';
 import { pick } from '../../../core/rng.js';
 import { nextSlotLaunch } from '../../../core/slots/nodes.js';
-import { specParameterName } from '../../../core/spec/spec.js';
+import { commandNote } from '../../../core/spec/commands.js';
+import { type Spec, specParameterName } from '../../../core/spec/spec.js';
 import { after, type WallMs } from '../../../core/time.js';
 import { MINUTE_MS } from '../../../core/units.js';
 import { type Behavior, commandOf } from '../world/program.js';
@@ -17,8 +18,11 @@ import type { Words } from './words.js';
 
 const distinct = <T>(values: readonly T[]): T[] => [...new Set(values)];
 
+/** Changes the spec as the commands of `synkti` do. */
+const command = (world: World, change: Partial<Spec>): void => world.publish({ ...commandNote(world.spec), ...change });
+
 function setPause(world: World, paused: boolean, pausedUntilMs: WallMs | null = null): void {
-  world.publish({ policy: { ...world.spec.policy, paused, pausedUntilMs } });
+  command(world, { policy: { ...world.spec.policy, paused, pausedUntilMs } });
 }
 
 export const OPERATOR: Commands = {
@@ -59,6 +63,12 @@ export const OPERATOR: Commands = {
     if (earlier !== undefined)
       world.stack.update(earlier, earlier.launch.templateDigest !== world.spec.launch.templateDigest);
   },
+  /** Removes what the version `back=` deployments ago needs, so that its new nodes fail. `how=` is `exits` or `boot`. */
+  revoke({ world, words }) {
+    const spec = world.deployments.at(-1 - (words.number('back') ?? 1));
+    world.stack.revoked = spec === undefined ? null : { spec, defect: words.choice('how', 'exits', 'boot') };
+    world.checks.hasOnlyLosses = false;
+  },
   /** Returns to the last earlier deployment without a defect. */
   rollback({ world }) {
     const former = world.deployments
@@ -73,14 +83,14 @@ export const OPERATOR: Commands = {
     const { scaling } = world.spec;
     const desired = words.number('nodes');
     if (scaling === undefined) {
-      world.publish({ desired: desired ?? world.spec.desired });
+      command(world, { desired: desired ?? world.spec.desired });
       return;
     }
     const max = words.number('max') ?? scaling.max;
     const min = Math.min(max, words.number('min') ?? scaling.min);
     const untilMs = after(world.context().wallMs, words.time('for') ?? 0);
     const pin = desired === undefined ? {} : { pin: { desired: Math.max(min, Math.min(max, desired)), untilMs } };
-    world.publish({ scaling: { ...scaling, min, max, ...pin } });
+    command(world, { scaling: { ...scaling, min, max, ...pin } });
     endLater(call, () => {});
   },
   /** A deployment gives a cluster that scales its present size as a fixed one. With `for=`, a later one lets it scale again. */
@@ -89,8 +99,8 @@ export const OPERATOR: Commands = {
     const { scaling, ...fixed } = world.spec;
     const desired = world.slots.size;
     world.spec = fixed;
-    world.publish({ desired });
-    endLater(call, () => scaling && world.publish({ scaling }));
+    world.stack.write({ desired });
+    endLater(call, () => scaling && world.stack.write({ scaling }));
   },
   /** With `expires`, the spec has the end of the pause, and nobody resumes the cluster. */
   pause(call) {
@@ -101,7 +111,7 @@ export const OPERATOR: Commands = {
   },
   /** Like `synkti update`, it replaces the nodes of other template versions, even if only their machine image differs. */
   update({ world }) {
-    world.publish({ launch: { ...world.spec.launch, exactVersion: true } });
+    world.stack.write({ launch: { ...world.spec.launch, exactVersion: true } });
   },
   /** Like the command, it writes the release record and then the same spec, and refuses to avoid the last zone. */
   'avoid-zone'(call) {
@@ -115,7 +125,7 @@ export const OPERATOR: Commands = {
       ];
       if (isAvoided && world.spec.launch.pools.every((pool) => avoidedZones.includes(pool.zone))) return;
       world.s3.put('operator', RELEASE_KEY, releaseText({ ...record, avoidedZones }));
-      world.publish({});
+      command(world, {});
     };
     write(true);
     endLater(call, () => write(false));

@@ -13,6 +13,8 @@ export interface Firing {
   readonly name: string;
   readonly fromMs: number;
   untilMs: number | null;
+  /** How many calls have found it firing. */
+  reads: number;
 }
 
 export class Alarms {
@@ -35,7 +37,7 @@ export class Alarms {
     const { nowMs } = this.#world.queue;
     const open = this.#open(name);
     if (causes > 0 === (open !== undefined)) return;
-    if (open === undefined) this.firings.push({ name, fromMs: nowMs, untilMs: null });
+    if (open === undefined) this.firings.push({ name, fromMs: nowMs, untilMs: null, reads: 0 });
     else open.untilMs = nowMs;
     this.#world.note(`(the alarm ${name} ${causes > 0 ? 'fires' : 'clears'})`);
   }
@@ -46,6 +48,7 @@ export class Alarms {
       .filter((name) => name !== 'missing')
       .map((name) => {
         const last = this.firings.findLast((firing) => firing.name === name);
+        if (last?.untilMs === null) last.reads++;
         const sinceMs = wallMs(this.#world.epochMs + (last?.untilMs ?? last?.fromMs ?? 0));
         return { name, isFiring: last?.untilMs === null, sinceMs, reason: 'Threshold Crossed.' };
       });

@@ -3,7 +3,8 @@
  * the previous deployment if one of them fails. Otherwise it only writes the spec, and a story rolls back by itself.
  */
 import { NO_SHORTAGE, PENDING, type StackRequest, type StackResponse } from '../../../core/fallback/stack.js';
-import { isWatched } from '../../../core/release/rollout.js';
+import { isWatched } from '../../../core/spec/deployment.js';
+import { workloadsDigest } from '../../../core/spec/revision.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { after } from '../../../core/time.js';
 import { SECOND_MS } from '../../../core/units.js';
@@ -29,6 +30,10 @@ export class Stack {
   readonly history: Deployment[] = [];
   /** The deployment that is waiting or rolling back. */
   current: Deployment | null = null;
+  /** When a deployment or `synkti update` last wrote the spec. */
+  writtenMs = 0;
+  /** An earlier version whose files or permissions are gone, so that its new nodes fail. */
+  revoked: { readonly spec: Spec; readonly defect: 'exits' | 'boot' } | null = null;
   readonly #world: World;
 
   constructor(world: World) {
@@ -44,9 +49,21 @@ export class Stack {
     const world = this.#world;
     const templateVersion = hasNewTemplate ? world.cloud.newTemplateVersion() : world.spec.launch.templateVersion;
     const { exactVersion: _, ...deployed } = launch;
-    world.publish({ workloads, launch: { ...deployed, templateVersion } });
+    this.write({ workloads, launch: { ...deployed, templateVersion } });
     if (!world.isSound(world.spec)) world.checks.hasOnlyLosses = false;
     this.#start(isRollback);
+  }
+
+  write(change: Partial<Spec>): void {
+    this.writtenMs = this.#world.queue.nowMs;
+    this.#world.publish(change);
+  }
+
+  /** A node that has not booted has no workloads yet. */
+  isRevoked(templateDigest: string | undefined, workloads?: Spec['workloads']): boolean {
+    const { spec, defect } = this.revoked ?? {};
+    if (spec === undefined || spec.launch.templateDigest !== templateDigest) return false;
+    return workloads === undefined ? defect === 'boot' : workloadsDigest(spec) === workloadsDigest({ workloads });
   }
 
   /** A stage that belongs to a cancelled deployment ends as in a rollback. */

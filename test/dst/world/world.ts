@@ -341,13 +341,16 @@ export class World {
     const defect = this.defectAt(zone, instanceType, tags[TAG.templateDigest] ?? '');
     node.runningMs = this.queue.nowMs;
     if (node.failedMs !== null || node.endedMs !== null) return;
-    if (defect === 'boot' || this.cloud.parameter === null) {
+    if (defect === 'boot' || this.cloud.parameter === null || this.stack.isRevoked(tags[TAG.templateDigest])) {
       const powerOff = (): void => this.changeEc2((ec2, ctx) => shutDownFromInside(ec2, node.id, ctx));
       this.queue.after(MINUTE_MS, powerOff);
       return;
     }
     if (node.downloadMs > 0) return void download(this, node, () => this.#boot(node));
     node.machine = new Machine(this, node, defect);
+    if (this.stack.isRevoked(tags[TAG.templateDigest], node.machine.workloads))
+      node.machine.spoiled.set('web', 'exits');
+    this.checks.verdicts.onBoot(node);
     this.#byHost.set(node.machine.host, node.machine);
     node.machine.deliver({ type: 'tick' });
     this.announce('boot', node);
@@ -365,8 +368,7 @@ export class World {
       if (by.startsWith('i-')) this.announce('resize');
     } else if (key === RELEASE_KEY) {
       this.releaseRecord = releaseIn(after && { text: after.body });
-      this.checks.rollouts.onRecord(this.releaseRecord);
-      this.checks.patience.onRecord(this.releaseRecord);
+      this.checks.onRecord(this.releaseRecord);
       this.log(by, 'release', { state: this.verdict, reason: this.releaseRecord?.trial?.reason });
       if (this.verdict === 'failed') this.announce('version-failed');
       if (rolloutState(this.spec, this.releaseRecord).phase === 'baking') this.announce('baking');

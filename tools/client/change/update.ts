@@ -39,7 +39,10 @@ export async function updatePlan(
   // A version is a template together with the workloads. An earlier template with other workloads has proved nothing,
   // so it needs a bake time like any new version.
   const isRollback =
-    wanted !== now && restored !== undefined && digestOf(restored.revision) === workloadsDigest(view.spec);
+    wanted !== now &&
+    restored !== undefined &&
+    (restored.verdict ?? 'good') === 'good' &&
+    digestOf(restored.revision) === workloadsDigest(view.spec);
   const isToReplace = (row: NodeRow): boolean =>
     isRollback ? row.node.templateVersion !== wanted : isBehind(row, wanted);
   const old = view.nodes.filter(
@@ -148,6 +151,8 @@ const setVersion =
     const { templateDigest: _, ...launch } = json.launch as SpecJson;
     const digest = templateDigest === undefined ? {} : { templateDigest };
     json.launch = { ...launch, ...digest, templateVersion: version, exactVersion: true };
+    // Like a deployment, this gives a version that has failed another try.
+    delete json.commands;
   };
 
 /**

@@ -5,6 +5,7 @@
  */
 import { GetParameterCommand, PutParameterCommand, type SSMClient } from '@aws-sdk/client-ssm';
 import { AwsFailure } from '../../../aws/explain.js';
+import { commandNote } from '../../../core/spec/commands.js';
 import { parseSpec } from '../../../core/spec/parse.js';
 import { countedSpec, ssmJson } from '../../../core/spec/spec.js';
 
@@ -55,7 +56,9 @@ export async function changeSpec(seen: SpecTarget, edit: SpecEdit): Promise<Spec
 
 /** Returns the text after the edit, with the next version of the parameter. Exported for its tests. */
 export function edited(text: string, version: number, edit: SpecEdit, { name }: { readonly name: string }): string {
-  const json = JSON.parse(countedSpec(text, version)) as SpecJson;
+  const counted = countedSpec(text, version);
+  const before = parseSpec(counted);
+  const json: SpecJson = { ...JSON.parse(counted), ...(before.ok && commandNote(before.value)) };
   edit(json);
   json.version = Math.max(Number(json.version), version) + 1;
   const after = ssmJson(json);

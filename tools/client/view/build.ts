@@ -5,6 +5,7 @@ import { isMachineCurrent } from '../../../core/release/drift.js';
 import { releaseState } from '../../../core/release/record.js';
 import { describeRollout, isRestored } from '../../../core/release/rollout.js';
 import { addedSubnets } from '../../../core/release/subnets.js';
+import { acceptedVersions } from '../../../core/release/verdicts.js';
 import { measuredLoad } from '../../../core/scaling/measured.js';
 import { inSlot, isHolder, isLiveNode, reportsFailure } from '../../../core/slots/nodes.js';
 import { findFailedZones } from '../../../core/slots/pool-facts.js';
@@ -51,7 +52,7 @@ export function viewOf(spec: Spec, region: string, answers: Answers): ClusterVie
     rollout: describeRollout(spec, answers.release ?? null),
     ...(isRestored(spec, answers.release ?? null) && { isRestored: true }),
     ...(answers.release && {
-      provenVersions: [answers.release.proven, answers.release.previous].flatMap((one) => one ?? []),
+      provenVersions: acceptedVersions(answers.release),
     }),
     slots,
     nodes: rows,

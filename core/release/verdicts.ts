@@ -1,0 +1,143 @@
+/**
+ * The verdicts on the last versions that were accepted, which means that they passed their trial. Any other version is
+ * untried.
+ *
+ *     baking        It has yet to serve for a whole bake time, and is judged whenever it runs.
+ *     good          It has done so, or needs none. Fallbacks go to it, and deploying it again is a rollback.
+ *     failed        It is rejected, because its rollout has failed.
+ *     rolled-back   It is rejected, because the spec has returned to an earlier version.
+ *
+ * A rejected version that is deployed again is judged like a new one. Each verdict is stored inside its version, so
+ * nodes of earlier releases keep it when they move that from `proven` to `previous`.
+ */
+import { cached } from '../cached.js';
+import { isWatched } from '../spec/deployment.js';
+import { isSameVersion } from '../spec/revision.js';
+import type { Spec } from '../spec/spec.js';
+import type { WallMs } from '../time.js';
+import { isProofOf, type ProvenVersion, type Verdict, type VersionHistory } from './proven-version.js';
+
+/** The record keeps this many versions, and also the newest good one. */
+const MAX_VERSIONS = 6;
+
+export type JudgedVersion = ProvenVersion & { readonly verdict: Verdict };
+
+export const isGood = ({ verdict }: ProvenVersion): boolean => verdict === 'good';
+export const isRejected = ({ verdict }: ProvenVersion): boolean => verdict === 'failed' || verdict === 'rolled-back';
+
+const storedVerdicts = cached(({ proven, previous, earlier = [] }: VersionHistory): readonly JudgedVersion[] => {
+  // Releases up to 0.7.0 write no verdicts. They drop a version that fails, and flag both sides of a rollback.
+  const left = proven?.verdict === undefined && proven?.isRollback ? previous : null;
+  const judged = (version: ProvenVersion): JudgedVersion => ({
+    ...version,
+    verdict: version.isRolledBack || version === left ? 'rolled-back' : (version.verdict ?? 'good'),
+  });
+  const others = [previous ?? [], earlier]
+    .flat()
+    .map(judged)
+    .sort((a, b) => b.atMs - a.atMs);
+  // Those releases also forget all versions by clearing only the fields that they know.
+  return proven === null ? others.filter(isRejected) : [judged(proven), ...others];
+});
+
+/** The versions that have worked, with the last accepted one first. */
+export const acceptedVersions = (record: VersionHistory | null): readonly JudgedVersion[] =>
+  record === null ? [] : storedVerdicts(record).filter(({ verdict }) => verdict !== 'failed');
+
+/** The index of the version to which the spec returns, or -1. Only a good version can take the place of a good one. */
+function returnIndex(spec: Spec, versions: readonly JudgedVersion[]): number {
+  const index = versions.findIndex((version) => isProofOf(spec, version));
+  const own = versions[index];
+  return own !== undefined && !isRejected(own) && (isGood(own) || !versions.slice(0, index).some(isGood)) ? index : -1;
+}
+
+/** A spec that is older than the record would look like a rollback. A parameter that was restored counts from 1 again. */
+function isStale({ version, changedMs = 0 }: Spec, { judged, atMs }: ProvenVersion): boolean {
+  return judged === undefined ? changedMs < atMs : version < judged.specVersion && changedMs <= judged.atMs;
+}
+
+function underSpec(spec: Spec, versions: readonly JudgedVersion[]): readonly JudgedVersion[] {
+  const returnsTo = returnIndex(spec, versions);
+  return versions.map((version, index) => {
+    if (index < returnsTo && !isRejected(version)) return { ...version, verdict: 'rolled-back' };
+    const needsNoMore = index === 0 && !isWatched(spec) && isProofOf(spec, version);
+    return needsNoMore && !isGood(version) ? { ...version, verdict: 'good' } : version;
+  });
+}
+
+const currentVerdicts = cached((record: VersionHistory) =>
+  cached((spec: Spec) => {
+    const stored = storedVerdicts(record);
+    return record.proven === null || isStale(spec, record.proven) ? stored : underSpec(spec, stored);
+  }),
+);
+
+/** All versions, with the last accepted one first. What follows from the spec applies before an agent has stored it. */
+export const verdictsOf = (spec: Spec, record: VersionHistory | null): readonly JudgedVersion[] =>
+  record === null ? [] : currentVerdicts(record)(spec);
+
+/** The versions whose verdict the spec has changed, and the record does not say so yet. */
+export const unstoredVerdicts = (spec: Spec, record: VersionHistory): readonly JudgedVersion[] =>
+  verdictsOf(spec, record).filter((version, index) => version !== storedVerdicts(record)[index]);
+
+/** The spec's version, or undefined if it is untried. */
+export const deployedVersion = (spec: Spec, record: VersionHistory | null): JudgedVersion | undefined =>
+  verdictsOf(spec, record).find((version) => isProofOf(spec, version));
+
+/** The spec's version, if it is not rejected, and all versions after it are. */
+export function standingVersion(spec: Spec, record: VersionHistory | null): JudgedVersion | undefined {
+  const versions = verdictsOf(spec, record);
+  return versions[returnIndex(spec, versions)];
+}
+
+/** The version of a node, if that is rejected. A version that was rejected only in some pools does not count. */
+export function rejectedVersion(
+  revision: string,
+  spec: Spec,
+  record: VersionHistory | null,
+): JudgedVersion | undefined {
+  const same = verdictsOf(spec, record).filter((version) => isSameVersion(version.revision, revision));
+  return same.every(isRejected) ? same[0] : undefined;
+}
+
+/** Stores these versions. The first becomes the last accepted one, unless it has failed. */
+function withVersions<R extends VersionHistory>(spec: Spec, record: R, all: readonly JudgedVersion[], atMs: WallMs): R {
+  const versions = all
+    .filter((version, index) => index < MAX_VERSIONS || version === all.find(isGood))
+    .map(({ isRolledBack: _, ...version }) => ({
+      ...version,
+      ...(version.verdict === 'rolled-back' && { isRolledBack: true }),
+    }));
+  const proven = versions[0]?.verdict === 'failed' ? versions.find((one) => !isRejected(one)) : versions[0];
+  const others = versions.filter((version) => version !== proven);
+  // Nodes of earlier releases fall back to `previous` if the bake time fails.
+  const fallback = proven && !isGood(proven) ? others.find(isGood) : undefined;
+  const previous = fallback ?? (proven && others.find(({ verdict }) => verdict !== 'failed')) ?? null;
+  const earlier = others.filter((version) => version !== previous);
+  return {
+    ...record,
+    proven: proven === undefined ? null : { ...proven, judged: { specVersion: spec.version, atMs } },
+    previous,
+    earlier: earlier.length > 0 ? earlier : undefined,
+  };
+}
+
+/** Stores the verdicts that follow from the spec, and applies a change to the last accepted version if the spec has that. */
+export function withVerdicts<R extends VersionHistory>(
+  spec: Spec,
+  record: R,
+  nowMs: WallMs,
+  change: Pick<ProvenVersion, 'verdict' | 'isRollback'> = {},
+): R {
+  const [last, ...others] = verdictsOf(spec, record);
+  if (last === undefined || record.proven === null) return record;
+  return withVersions(spec, record, [isProofOf(spec, last) ? { ...last, ...change } : last, ...others], nowMs);
+}
+
+/** Adds the spec's version, which has passed its trial. The deployment may have let the others start again. */
+export function withAccepted<R extends VersionHistory>(spec: Spec, record: R, version: JudgedVersion): R {
+  const others = underSpec(spec, storedVerdicts(record))
+    .filter((other) => !isProofOf(spec, other))
+    .map(({ failedStartMs: _, ...other }) => other);
+  return withVersions(spec, record, [version, ...others], version.atMs);
+}
