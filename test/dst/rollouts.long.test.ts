@@ -20,8 +20,7 @@ it.each([
   await play(story, { releases: [await earlierRelease(RELEASES[4]), current] });
 });
 
-/** With several releases, only a deployment gives the template the digest by which a rollback finds its version. */
-const BAKED = 'cluster nodes=2 bake=1m alarms=other\n0s deploy template=good\n7m deploy template=good web=errors';
+const BAKED = 'cluster nodes=2 bake=1m alarms=other\n6m deploy template=good web=errors';
 
 describe.each(['an upgrade from', 'a return to'])('%s 0.7.0', NEEDS_HISTORY, (change) => {
   it.each([
@@ -29,7 +28,7 @@ describe.each(['an upgrade from', 'a return to'])('%s 0.7.0', NEEDS_HISTORY, (ch
     ['can be undone in spite of an alarm', '16m rollback\n16m30s alarm name=other for=5m\n17m interrupt slot=1'],
   ])('%s', async (_, moves) => {
     const releases = [await earlierRelease(RELEASES[6]), current];
-    if (change === 'an upgrade from') releases.reverse();
+    if (change === 'a return to') releases.reverse();
     // Only the stack of this release rolls back by itself in the simulation.
     const back = change === 'a return to' ? '6m when version-failed +20s rollback' : '';
     const story = `${BAKED}\n${moves}\n${back}\nend expect nodes flawed = 0\nend expect version = proven`;

@@ -61,7 +61,7 @@ export interface Breakage {
 /** Nodes reject datagrams from a clock that differs by more. */
 const MAX_SKEW_MS = 2 * MINUTE_MS;
 /** Agents of 0.1.0 refuse fields that they do not know. A deployment writes these only if the app sets them. */
-const NEWER_FIELDS = ['repair', 'taskWaitMs', 'deregistrationDelayMs'];
+const NEWER_FIELDS = ['repair', 'taskWaitMs', 'deregistrationDelayMs', 'templateDigest'];
 
 export class World {
   readonly setup: Setup;
@@ -282,7 +282,7 @@ export class World {
   #writeSpec(json: object): Spec {
     const parsed = parseSpec(JSON.stringify(json));
     if (!parsed.ok) throw new Error(parsed.error);
-    const omitted = this.#options.releases === undefined ? [] : [...NEWER_FIELDS, 'templateDigest'];
+    const omitted = this.#options.releases === undefined || parsed.value.deployment ? [] : NEWER_FIELDS;
     const text = JSON.stringify(parsed.value, (key, value) => (omitted.includes(key) ? undefined : value));
     this.cloud.parameter = { text, version: parsed.value.version, changedMs: this.context().wallMs };
     const stored = parseSpec(text);
