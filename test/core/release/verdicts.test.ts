@@ -1,0 +1,53 @@
+import { expect, it } from 'vitest';
+import type { Verdict } from '../../../core/release/proven-version.js';
+import {
+  EMPTY_RECORD,
+  formerVersion,
+  type ReleaseRecord,
+  releaseIn,
+  releaseText,
+} from '../../../core/release/record.js';
+import { verdictsOf, withAccepted } from '../../../core/release/verdicts.js';
+import { deployedSpecVersion } from '../../../core/spec/commands.js';
+import { wallMs } from '../../../core/time.js';
+import { edited } from '../../../tools/client/cluster/change-spec.js';
+import { specOf } from '../fixtures.js';
+import { provenOf, recordOf } from '../release-fixtures.js';
+
+const specWith = (templateVersion: number, version = templateVersion) =>
+  specOf({ version, deployment: { bakeTimeMs: 1 }, launch: { ...specOf().launch, templateVersion } });
+const versionOf = (number: number) => ({ ...provenOf(specWith(number)), atMs: wallMs(number) });
+const accepted = (...verdicts: Verdict[]): ReleaseRecord =>
+  verdicts.reduce(
+    (record, verdict, i) => withAccepted(specWith(i + 1), record, { ...versionOf(i + 1), verdict }),
+    EMPTY_RECORD,
+  );
+const listed = (record: ReleaseRecord, spec = specWith(99)): string[] =>
+  verdictsOf(spec, releaseIn({ text: releaseText(record) })).map((one) => `${one.templateVersion} ${one.verdict}`);
+
+it.each([
+  [{}, ['2 good', '1 good']],
+  [{ isRolledBack: true }, ['2 rolled-back', '1 good']],
+  [{ isRollback: true }, ['2 good', '1 rolled-back']],
+])('reads the verdicts of a record of 0.7.0 with %j', (flags, expected) => {
+  expect(listed(recordOf({ proven: { ...versionOf(2), ...flags }, previous: versionOf(1) }))).toEqual(expected);
+});
+
+it('keeps the newest good version behind any number of others, where earlier releases find it too', () => {
+  const record = accepted('good', 'good', ...Array<Verdict>(20).fill('baking'));
+  expect(listed(record)).toHaveLength(7);
+  expect([formerVersion(specWith(99), record), record.previous]).toMatchObject([versionOf(2), versionOf(2)]);
+});
+
+it('rejects all versions that a rollback passes, but not for a spec that is only out of date', () => {
+  const record = accepted('good', 'good', 'baking');
+  expect(listed(record, specWith(1, 4))).toEqual(['3 rolled-back', '2 rolled-back', '1 good']);
+  expect(listed(record, specWith(1, 1))).toEqual(['3 baking', '2 good', '1 good']);
+});
+
+it('tells commands from a deployment, and from a writer that passes their note on', () => {
+  const command = (text: string, version: number): string => edited(text, version, () => {}, { name: 'web' });
+  const spec = JSON.parse(command(command(JSON.stringify(specWith(1)), 5), 6));
+  expect([spec, { ...spec, version: 8 }].map(deployedSpecVersion)).toEqual([5, 8]);
+  expect(JSON.parse(command(JSON.stringify(specOf()), 5))).not.toHaveProperty('commands');
+});
