@@ -187,6 +187,8 @@ export function isHopeless(
 export interface ExtraRequests {
   left: number;
   atMs: MonoMs;
+  /** When a quick takeover may next make the full number available. */
+  nextResetMs: MonoMs;
   /** The same for copies of requests that an engine has accepted. */
   copiesLeft: number;
   copiesAtMs: MonoMs;
@@ -209,6 +211,7 @@ const FREE_ENGINE_MS = 5_000;
 export const noExtraRequests = (nowMs: MonoMs): ExtraRequests => ({
   left: Number.POSITIVE_INFINITY,
   atMs: nowMs,
+  nextResetMs: nowMs,
   copiesLeft: MAX_COPIES,
   copiesAtMs: nowMs,
 });
@@ -238,4 +241,15 @@ export function takeCopy(extra: ExtraRequests, nowMs: MonoMs): boolean {
 /** A request got its first text after this time. If its engine was free, more copies are worth sending. */
 export function noteFirstText(extra: ExtraRequests, waitedMs: number): void {
   if (waitedMs <= FREE_ENGINE_MS) extra.copiesLeft = MAX_COPIES;
+}
+
+/**
+ * Another engine has taken over a silent answer quickly, so one engine has failed, and the others are not busy. The
+ * remaining answers of that engine must not wait for the limit, which an earlier pause of all engines may have used up.
+ * Slow engines can also take answers from each other, so this at most doubles the limit.
+ */
+export function noteQuickTakeover(extra: ExtraRequests, nowMs: MonoMs): void {
+  if (extra.left >= MIN_EXTRA || nowMs < extra.nextResetMs) return;
+  extra.left = Number.POSITIVE_INFINITY;
+  extra.nextResetMs = after(nowMs, EXTRA_REFILL_MS);
 }

@@ -17,6 +17,7 @@ import {
   keepAttempt,
   nextAttemptMs,
   noteFirstText,
+  noteQuickTakeover,
   takeCopy,
   takeExtraRequest,
 } from './attempts.js';
@@ -249,7 +250,9 @@ export class AnswerSession {
       return;
     }
     if (result.hasText && stream.stage !== 'streaming') {
-      noteFirstText(this.#host.limits.extra, nowMs - stream.sentMs);
+      const { extra, silenceMs } = this.#host.limits;
+      noteFirstText(extra, nowMs - stream.sentMs);
+      if (stream.cause === 'silent' && nowMs - stream.sentMs <= silenceMs) noteQuickTakeover(extra, nowMs);
       stream.answered();
     }
     close(keepAttempt(this.#attempts, stream, result.hasText, nowMs));

@@ -45,6 +45,27 @@ describe('answers in virtual time', () => {
     expect(Math.max(...world.answers.map(({ silenceMs }) => silenceMs))).toBeLessThan(3 * SECOND);
   });
 
+  it('continue within 3 s although a pause of all engines has just used up the extra requests', () => {
+    const world = new World(4, { responseMs: 10, promptMs: 300, tokenMs: 50 }, SILENCE_MS);
+    for (let answer = 0; answer < 20; answer++) world.start(100);
+    const silence = (count: number) => (): void => {
+      for (const [index, engine] of world.engines.entries()) engine.isSilent = index < count;
+    };
+    world.in(500, silence(4));
+    world.in(2_700, silence(0));
+    world.in(3_500, silence(1));
+    world.run(20 * SECOND);
+    expect(world.answers.every(({ text }) => text === textOf(100))).toBe(true);
+    expect(Math.max(...world.answers.map(({ silenceMs }) => silenceMs))).toBeLessThan(3 * SECOND);
+  });
+
+  it('do not move at each token between engines that start quickly and write slowly', () => {
+    const world = new World(4, { responseMs: 10, promptMs: 300, tokenMs: 2_500 }, SILENCE_MS);
+    for (let answer = 0; answer < 20; answer++) world.start(100);
+    world.run(60 * SECOND);
+    expect(world.requests).toBeLessThan(300);
+  });
+
   it('do not add many requests when all engines are silent', () => {
     const world = new World(6, TIMES, SILENCE_MS);
     for (let answer = 0; answer < 100; answer++) world.start(40);
