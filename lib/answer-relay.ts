@@ -28,7 +28,7 @@ export interface AnswerRelayProps {
    */
   readonly cluster: SynktiCluster;
   /**
-   * Send the turns of a conversation to the node that has their prefix in its cache. The relay then calls the nodes
+   * Send each request to the node that has its longest prefix in the cache. The relay then calls the nodes
    * directly, which bypasses the rules of the cluster's listener. You cannot combine it with `enginesUrl`.
    *
    * @default false
@@ -136,7 +136,10 @@ export class AnswerRelay extends SynktiCluster {
     });
     report(this, findings);
     cluster._engines.hasRelay = true;
-    if (affinity) allowRelay(this, cluster);
+    if (affinity) {
+      allowRelay(this, cluster);
+      cluster._deployment.addRelay();
+    }
     this.node.addValidation({ validate: () => advise(this, props) });
     // A client that wants no stream gets no data until the answer is complete, so the default idle timeout of a minute
     // would cut off long answers. The keep-alive time in agent/relay/server.ts must stay above this value.

@@ -105,6 +105,8 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
   public readonly _workloads: Workload[] = [];
   /** @internal */
   public readonly _engines = new RelayedEngines();
+  /** @internal */
+  public readonly _deployment: Deployment;
   readonly #subnets: ec2.SubnetSelection;
   readonly #largestVCpus: number | undefined;
   readonly #bucket: s3.Bucket;
@@ -120,7 +122,6 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
   readonly #variables: StoredVariables;
   readonly #chosenTypes: ChosenTypes | undefined;
   readonly #interruption: FallbackFunction;
-  readonly #deployment: Deployment;
 
   constructor(scope: Construct, id: string, props: SynktiClusterProps) {
     super(scope, id);
@@ -146,7 +147,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     this.specParameter = createSpecParameter(this, () => this.#spec(nodes, subnets));
     publishAttributes(this, this);
     this.#policy = createNodePolicy(this);
-    this.#deployment = new Deployment(this, this.#policy);
+    this._deployment = new Deployment(this, this.#policy);
 
     // The functions that act when no agent does.
     const fallback = createFallback(this, nodes.capacity, subnets, this.#bucket);
@@ -170,7 +171,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     const main = this.#add(props.workload, props.loadBalancing ?? defaultLoadBalancing(props.workload), this);
     this.loadBalancer = main.loadBalancer;
     this.listener = main.listener;
-    this.#deployment.bind(addLifecycleResources(this, parts));
+    this._deployment.bind(addLifecycleResources(this, parts));
 
     // Monitoring and validation.
     this.#metrics = main.targetGroup === undefined ? undefined : new ClusterMetrics(main.targetGroup);
@@ -213,7 +214,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
       workloads: this._workloads,
       registered: this.#registered,
       scaling: this.#scaling,
-      deployment: this.#deployment,
+      deployment: this._deployment,
       spec: () => this.#spec(nodes, subnets),
     });
   }
@@ -240,7 +241,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
    */
   public addDeploymentAlarm(alarm: cloudwatch.IAlarm): void {
     checkTypes('addDeploymentAlarm', alarm, ALARM);
-    this.#deployment.addAlarm(alarm);
+    this._deployment.addAlarm(alarm);
   }
 
   public onEvent(eventName: string, options?: events.OnEventOptions): events.Rule {
@@ -366,7 +367,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
       subnets,
       workloads: this.#variables.workloads.map((written) => this._engines.withFlag(written)),
       failover: withStartTimeouts(this._props.failover ?? {}, this._workloads),
-      deployment: this.#deployment.written,
+      deployment: this._deployment.written,
       secret: this.gossipKey,
       bucket: this.bucket,
       logGroup: this._props.workloadLogGroup,
@@ -378,7 +379,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     this.targetGroups.push(targets);
     this.#registered.push({ targets, workload });
     this.#targetPermissions.add(targets.targetGroupArn);
-    this.#deployment.addTargets(workload.name, targets);
+    this._deployment.addTargets(workload.name, targets);
     if (targets instanceof elbv2.ApplicationTargetGroup && workload.port !== undefined) {
       // All ports are open to the load balancer, because after a change of the port, old nodes keep serving on the
       // former one until they are replaced.

@@ -21,7 +21,8 @@ export interface DeploymentOptions {
   /**
    * Add an alarm for each of the cluster's target groups that fires if its targets answer more than 5% of the requests
    * with a 5xx status, in two of three minutes. A minute with fewer than 20 requests does not count, nor do the errors of
-   * the load balancer itself. It requires an Application Load Balancer.
+   * the load balancer itself. It requires an Application Load Balancer. A relay with `affinity` adds such an alarm for the
+   * requests that it sends directly to the nodes.
    *
    * @default false
    */

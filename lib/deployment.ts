@@ -10,7 +10,7 @@ import type { IConstruct } from 'constructs';
 import type { DeploymentSpec } from '../core/spec/spec.js';
 import type { DeploymentOptions } from './deployment-options.js';
 import type { ProofWait } from './fallback/proof.js';
-import { ClusterMetrics } from './monitoring/metrics.js';
+import { ClusterMetrics, relayedErrors } from './monitoring/metrics.js';
 import type { OwnCluster } from './own-cluster.js';
 import { addPermissions, allow, type Permission } from './policy.js';
 import type { Open } from './workload.js';
@@ -73,9 +73,28 @@ export class Deployment {
   /** Each target group has its own alarm, so that the requests of a busy workload do not hide the errors of another. */
   addTargets(workload: string, targets: elbv2.ITargetGroup): void {
     if (this.options.serverErrorAlarm !== true || !(targets instanceof elbv2.ApplicationTargetGroup)) return;
-    const alarm = new cloudwatch.Alarm(this.#cluster, `ServerErrors-${workload}`, {
-      alarmDescription: `Synkti cluster ${this.#cluster.clusterName}: the workload ${workload} answers more than ${SERVER_ERROR_PERCENT}% of its requests with a 5xx status. This fails a deployment that is in progress.`,
-      metric: new ClusterMetrics(targets).serverErrors(MIN_REQUESTS),
+    this.#addErrorAlarm(
+      `ServerErrors-${workload}`,
+      `the workload ${workload} answers`,
+      new ClusterMetrics(targets).serverErrors(MIN_REQUESTS),
+    );
+  }
+
+  /** The requests of a relay with affinity bypass the load balancer. All relays of the cluster share this alarm. */
+  addRelay(): void {
+    const id = 'RelayedServerErrors';
+    if (this.options.serverErrorAlarm !== true || this.#cluster.node.tryFindChild(id) !== undefined) return;
+    this.#addErrorAlarm(
+      id,
+      'as its relays see it, the average node answers',
+      relayedErrors(this.#cluster.clusterName, MIN_REQUESTS),
+    );
+  }
+
+  #addErrorAlarm(id: string, subject: string, metric: cloudwatch.IMetric): void {
+    const alarm = new cloudwatch.Alarm(this.#cluster, id, {
+      alarmDescription: `Synkti cluster ${this.#cluster.clusterName}: ${subject} more than ${SERVER_ERROR_PERCENT}% of its requests with a 5xx status. This fails a deployment that is in progress.`,
+      metric,
       comparisonOperator: cloudwatch.ComparisonOperator.GREATER_THAN_THRESHOLD,
       threshold: SERVER_ERROR_PERCENT,
       evaluationPeriods: 3,

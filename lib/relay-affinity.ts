@@ -1,6 +1,7 @@
 /** What a relay needs to call the nodes of its engines directly: their addresses, a way to them, and a port for hints. */
 import { aws_ec2 as ec2 } from 'aws-cdk-lib';
 import type { SynktiCluster } from './cluster.js';
+import { RELAY_NAMESPACE } from './monitoring/metrics.js';
 import { allow } from './policy.js';
 import type { Finding } from './validation/finding.js';
 import { Workload } from './workload.js';
@@ -18,8 +19,18 @@ export function relayWithAffinity(options: ProcessOptions, engines: SynktiCluste
       wildcards: 'Elastic Load Balancing and EC2 do not support resource ARNs for Describe actions.',
     },
   );
-  const environment = { ...options.environment, ENGINES_TARGET_GROUP: engines.targetGroups[0]?.targetGroupArn ?? '' };
-  return Workload.process({ ...options, environment, peerPorts: [ec2.Port.udp(HINT_PORT)] })._withAccess([listNodes]);
+  const publishErrors = allow('PublishEngineErrors', ['cloudwatch:PutMetricData'], ['*'], {
+    conditions: { StringEquals: { 'cloudwatch:namespace': RELAY_NAMESPACE } },
+    wildcards: 'CloudWatch limits PutMetricData by a namespace instead of a resource ARN.',
+  });
+  const hasAlarm = engines._deployment.options.serverErrorAlarm === true;
+  const environment = {
+    ...options.environment,
+    ENGINES_TARGET_GROUP: engines.targetGroups[0]?.targetGroupArn ?? '',
+    ...(hasAlarm && { ENGINES_CLUSTER: engines.clusterName }),
+  };
+  const access = hasAlarm ? [listNodes, publishErrors] : [listNodes];
+  return Workload.process({ ...options, environment, peerPorts: [ec2.Port.udp(HINT_PORT)] })._withAccess(access);
 }
 
 /** The rule goes into the relay's stack, because that depends on the stack of the engines. */
@@ -28,17 +39,11 @@ export function allowRelay(relay: SynktiCluster, engines: SynktiCluster): void {
   if (port !== undefined) engines.securityGroup.addIngressRule(relay.securityGroup, ec2.Port.tcp(port), 'Relays', true);
 }
 
-export function* affinityAdvice({ targetGroups, _props: { workload, deployment } }: SynktiCluster): Generator<Finding> {
+export function* affinityAdvice({ targetGroups, _props: { workload } }: SynktiCluster): Generator<Finding> {
   if (targetGroups.length > 1) {
     yield [
       'synkti:affinityRules',
       `With affinity, chat, completions, Messages, and Responses go to the workload ${workload.name}, whatever the listener's rules say. If another workload must get some of them, remove affinity.`,
-    ];
-  }
-  if (deployment?.serverErrorAlarm === true) {
-    yield [
-      'synkti:affinityAlarm',
-      "With affinity, the model's load balancer gets a conversation's request only after two nodes have failed it. So the model's serverErrorAlarm fires late, when many nodes run a bad version. Keep a bakeTime and acknowledge this warning, or remove affinity.",
     ];
   }
 }

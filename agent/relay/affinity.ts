@@ -3,9 +3,10 @@
  * metrics, exchanges hints with the other relays, and sends the requests of a conversation to the chosen nodes.
  */
 import type { ClientRequest } from 'node:http';
-import { crc32 } from 'node:zlib';
 import { type CacheUse, cacheUseBetween, readCacheUse } from '../../core/engine/cache.js';
+import type { ErrorReport } from '../../core/relay/affinity/engine-errors.js';
 import type { Hints } from '../../core/relay/affinity/hints.js';
+import type { Home } from '../../core/relay/affinity/homes.js';
 import { EngineNodes, type NodeList, pollPauseMs } from '../../core/relay/affinity/nodes.js';
 import { Route, type Visit } from '../../core/relay/affinity/route.js';
 import { Router } from '../../core/relay/affinity/router.js';
@@ -16,6 +17,7 @@ import { after } from '../../core/time.js';
 import { MIB, SECOND_MS } from '../../core/units.js';
 import { sendHttpRequest } from '../base/http-client.js';
 import type { Log } from '../base/log.js';
+import { checksum } from './checksum.js';
 import type { RelayCounters } from './counters.js';
 import type { Engines, Sender } from './engine.js';
 import { now } from './forward.js';
@@ -23,6 +25,8 @@ import { type PeerOptions, Peers } from './peers.js';
 
 export interface AffinityOptions {
   readonly readNodes: () => Promise<NodeList>;
+  /** It is absent if no alarm watches the errors of the engines. */
+  readonly publishErrors?: ((report: ErrorReport) => Promise<void>) | undefined;
   /** It is absent for a relay that runs alone. */
   readonly peers?: PeerOptions | undefined;
 }
@@ -30,15 +34,17 @@ export interface AffinityOptions {
 /** This leaves time for one lost packet. */
 const CONNECT_TIMEOUT_MS = 2 * SECOND_MS;
 const PROBE = { path: '/metrics', timeoutMs: 5 * SECOND_MS, maxBytes: 4 * MIB, agent: false } as const;
-/** A new relay gets at most this many homes, in datagrams that fit a VPC's packets and together its socket's buffer. */
+/** A new relay gets at most this many homes, in datagrams that fit a VPC's packets. One per tick spares its socket's buffer. */
 const HOMES_FOR_NEW_RELAY = 1_000;
-const HOMES_PER_DATAGRAM = 50;
+const HOMES_PER_DATAGRAM = 12;
+/** Each minute of an alarm gets several reports, so a lost one does no harm. */
+const REPORT_MS = 10 * SECOND_MS;
 
 export class Affinity {
   readonly #engines: Engines;
   readonly #counters: RelayCounters;
   readonly #log: Log;
-  readonly #router = new Router(crc32);
+  readonly #router = new Router(checksum);
   readonly #nodes = new EngineNodes(now());
   readonly #peers: Peers | undefined;
   /** The node of each open request. */
@@ -46,17 +52,26 @@ export class Affinity {
   readonly #probing = new Set<string>();
   readonly #cacheUse = new Map<string, CacheUse>();
   readonly #timer = setInterval(() => this.#look(), SECOND_MS);
+  readonly #reportTimer: NodeJS.Timeout | undefined;
+  /** The homes that each new relay has yet to get. */
+  readonly #owed = new Map<string, Home[]>();
   #hasNewLoads = false;
   #isNew = true;
   #isClosed = false;
   #loggedDetour: Detour | null = null;
 
-  constructor({ readNodes, peers }: AffinityOptions, engines: Engines, counters: RelayCounters, log: Log) {
+  constructor(
+    { readNodes, publishErrors, peers }: AffinityOptions,
+    engines: Engines,
+    counters: RelayCounters,
+    log: Log,
+  ) {
     this.#engines = engines;
     this.#counters = counters;
     this.#log = log;
     this.#peers = peers && new Peers(peers, log, (peer, hints) => this.#hear(peer, hints));
     void this.#peers?.refresh();
+    this.#reportTimer = publishErrors && setInterval(() => this.#report(publishErrors), REPORT_MS);
     void this.#poll(readNodes, 0);
   }
 
@@ -80,6 +95,8 @@ export class Affinity {
       if (visit === null) return { ...this.#engines.byTurns(...message), answered: blame };
       const outgoing = this.#engines.send(...message, visit.node);
       this.#follow(outgoing, route, visit);
+      // A datagram costs as much as the choice, and the other relays already know where most of a later turn is.
+      if (2 * visit.unread > visit.home.size) this.#peers?.send({ sent: [visit.home] });
       return {
         outgoing,
         answered: () => {
@@ -98,12 +115,26 @@ export class Affinity {
   tick(): void {
     if (this.#hasNewLoads) this.#peers?.send({ loads: this.#router.loads });
     this.#hasNewLoads = false;
+    for (const [peer, owed] of this.#owed) {
+      const homes = owed
+        .splice(0, HOMES_PER_DATAGRAM)
+        .filter((home) => this.#router.homes.of(home)?.node === home.node);
+      this.#peers?.send({ homes, isNew: false }, [peer]);
+      if (owed.length === 0) this.#owed.delete(peer);
+    }
   }
 
   close(): void {
     if (!this.#isClosed) this.#peers?.close();
     this.#isClosed = true;
     clearInterval(this.#timer);
+    clearInterval(this.#reportTimer);
+  }
+
+  #report(publish: (report: ErrorReport) => Promise<void>): void {
+    const report = this.#router.errors.report(this.#nodes.usable(now()));
+    if (report.requests === 0) return;
+    publish(report).catch((error) => this.#log.write('warn', 'errors-not-published', { reason: messageOf(error) }));
   }
 
   #follow(outgoing: ClientRequest, route: Route, visit: Visit): void {
@@ -115,8 +146,9 @@ export class Affinity {
     };
     // After this process has stalled, timers run before the events of sockets.
     const timer = outgoing.reusedSocket ? undefined : setTimeout(() => setImmediate(giveUp), CONNECT_TIMEOUT_MS);
-    outgoing.once('response', () => {
+    outgoing.once('response', ({ statusCode = 0 }) => {
       hasResponse = true;
+      if (this.#reportTimer !== undefined) this.#router.errors.record(visit.node, statusCode, now());
     });
     outgoing.once('error', ({ code }: NodeJS.ErrnoException) => {
       // The relay's own end of a request looks like a reset too, so a probe decides.
@@ -133,16 +165,14 @@ export class Affinity {
     });
   }
 
-  #hear(peer: string, { homes, failures, loads, list, isNew }: Hints): void {
+  #hear(peer: string, { homes, sent, failures, loads, list, isNew }: Hints): void {
+    for (const home of sent ?? []) this.#router.homes.expect(home, now());
     for (const home of homes ?? []) this.#router.settle(home, now());
     for (const failure of failures ?? []) this.#router.evict(failure, now());
     if (loads !== undefined) this.#router.setPeerLoads(peer, loads, now());
     if (list !== undefined) this.#nodes.setList(list, after(now(), -list.ageMs));
     if (isNew === false) this.#isNew = false;
-    if (isNew !== true) return;
-    const active = this.#router.homes.active().slice(-HOMES_FOR_NEW_RELAY);
-    do this.#peers?.send({ homes: active.splice(0, HOMES_PER_DATAGRAM), isNew: false }, [peer]);
-    while (active.length > 0);
+    if (isNew === true) this.#owed.set(peer, this.#router.homes.active().slice(-HOMES_FOR_NEW_RELAY));
   }
 
   #look(): void {

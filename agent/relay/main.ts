@@ -8,7 +8,8 @@
  *     REASONING_END    the text with which the model ends its reasoning (default: </think>)
  *
  * ENGINES_TARGET_GROUP turns on affinity. It is the ARN of the engines' target group. The relay then also needs AWS
- * credentials, and finds the other relays with the agent's SYNKTI_NODE_IP and SYNKTI_NODES_FILE.
+ * credentials, and finds the other relays with the agent's SYNKTI_NODE_IP and SYNKTI_NODES_FILE. With ENGINES_CLUSTER,
+ * it publishes the errors of the engines under that name.
  */
 import { messageOf } from '../../core/text/error-message.js';
 import { createLog } from '../base/log.js';
@@ -38,7 +39,9 @@ async function readAffinity(): Promise<AffinityOptions | undefined> {
   // Only a relay with affinity loads the SDK.
   const { targetReader } = await import('./targets.js');
   const peers = address && nodesFile ? { address, port: HINT_PORT, nodesFile } : undefined;
-  return { readNodes: targetReader(arn, { region }), peers };
+  const cluster = process.env.ENGINES_CLUSTER;
+  const publishErrors = cluster ? (await import('./error-metrics.js')).errorPublisher(cluster, { region }) : undefined;
+  return { readNodes: targetReader(arn, { region }), publishErrors, peers };
 }
 
 const enginesUrl = process.env.ENGINES_URL ?? '';

@@ -68,6 +68,28 @@ export class ClusterMetrics {
   }
 }
 
+/** agent/relay/error-metrics.ts writes here. With a namespace of its own, a relay cannot forge the functions' metrics. */
+export const RELAY_NAMESPACE = 'Synkti/Relay';
+
+/** Percentage of 5xx responses among the requests that relays send directly to the nodes of this cluster. */
+export function relayedErrors(cluster: string, minRequests: number): cloudwatch.MathExpression {
+  const period = Duration.minutes(1);
+  const sum = (metricName: string): cloudwatch.Metric =>
+    new cloudwatch.Metric({
+      namespace: RELAY_NAMESPACE,
+      metricName,
+      dimensionsMap: { cluster },
+      statistic: 'Sum',
+      period,
+    });
+  return new cloudwatch.MathExpression({
+    label: '5xx responses to the relays, %',
+    expression: `IF(requests >= ${minRequests}, 100 * errors / requests, 0)`,
+    usingMetrics: { errors: sum('EngineErrors'), requests: sum('EngineRequests') },
+    period,
+  });
+}
+
 /** Namespace of the functions' metrics. docs/events.md lists them. */
 const NAMESPACE = 'Synkti';
 /** All functions use the same dimension. */

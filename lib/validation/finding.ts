@@ -9,7 +9,6 @@ export type Finding = string | readonly [id: string, advice: string];
  * So add an ID only if no app of an earlier release can get it, because it is about a new option.
  */
 const WARNINGS: ReadonlySet<string> = new Set([
-  'synkti:affinityAlarm',
   'synkti:deregistrationDelay',
   'synkti:gpuMemory',
   'synkti:healthPath',

@@ -33,6 +33,10 @@ export interface Scene {
   readonly replaces?: boolean;
   /** What prompts have in common: the system prompt and earlier turns (the default), only the latter, or nothing. */
   readonly shares?: 'turns' | 'nothing';
+  /** This many conversations have the same first question. By default, each has its own. */
+  readonly sameOpening?: number;
+  /** Each turn is a single question about one of this many documents, whose length is that of the turn. */
+  readonly documents?: number;
 }
 
 export interface Asked {
@@ -132,11 +136,15 @@ export async function replay(
       const [turn, next] = scripts[id % scripts.length]?.slice(index, index + 2) ?? [];
       if (turn === undefined) throw new Error('A conversation has no turns.');
       const conversation = `${seed}-${id}${scene.shares === 'nothing' ? `-${index}` : ''}`;
-      const shared = scene.shares === undefined ? SYSTEM_BLOCKS : 0;
-      const blocks = turn.blocks.map((hash, i) => (i < shared ? `system ${i}` : `${conversation} ${hash}`));
+      const shared = scene.documents ? turn.blocks.length - 1 : scene.shares === undefined ? SYSTEM_BLOCKS : 0;
+      const common = scene.documents ? `document ${randomInt(rng, scene.documents)}` : 'system';
+      const blocks = turn.blocks.map((hash, i) => (i < shared ? `${common} ${i}` : `${conversation} ${hash}`));
       const messages = [
         { role: 'system', content: textOf(blocks.slice(0, shared)) },
-        { role: 'user', content: `${conversation}?` },
+        {
+          role: 'user',
+          content: scene.sameOpening ? `Task ${Math.floor(id / scene.sameOpening)}` : `${conversation}?`,
+        },
         { role: 'assistant', content: textOf(blocks.slice(shared)) },
       ];
       const routed = await policy({ relay: randomInt(rng, RELAYS), conversation, messages }, [...engines.keys()], nowS);

@@ -10,6 +10,7 @@ import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { PATHS } from '../../core/relay/request.js';
+import { randomInt, seededRng } from '../../core/rng.js';
 import { cpuTimes, overHttp, replayingRelays, type StartRouters, vllmRouter } from './_routing-http.js';
 import {
   BLOCK_TOKENS,
@@ -100,6 +101,34 @@ async function compareWithTurns(scripts: Turn[][], scene: Scene): Promise<void> 
   goal('a 95th percentile no worse than by turns', affinity.p95S <= turns.p95S);
 }
 
+async function compareSharedPrefixes(): Promise<void> {
+  const rng = seededRng('shared prefixes');
+  const turnOf = (length: number): Turn => ({
+    blocks: Array.from({ length }, (_, index) => index),
+    answerTokens: 50 + randomInt(rng, 500),
+    pauseS: 1 + randomInt(rng, 20),
+  });
+  const agents = Array.from({ length: 50 }, () =>
+    Array.from({ length: 15 + randomInt(rng, 20) }, (_, turn) => turnOf(8 + turn)),
+  );
+  const questions = Array.from({ length: 50 }, () => [turnOf(26)]);
+  for (const [name, scripts, scene, percent] of [
+    ['questions about 96 documents', questions, { nodes: 16, documents: 96 }, 80],
+    ['16 runs of each task', agents, { nodes: 16, sameOpening: 16 }, 88],
+    ['one opening for all', agents, { nodes: 16, sameOpening: Number.MAX_SAFE_INTEGER }, null],
+  ] as const) {
+    say(`16 nodes, ${name}`);
+    const [turns, affinity] = [
+      await replay(scripts, scene, byTurns(), 0),
+      await replay(scripts, scene, withAffinity(), 0),
+    ];
+    show('by turns', turns);
+    show('affinity', affinity);
+    if (percent !== null) goal(`a hit rate of ${percent}%`, affinity.hitPercent >= percent);
+    goal('a 95th percentile no worse than by turns', affinity.p95S <= turns.p95S);
+  }
+}
+
 async function compareWithRouter(scripts: Turn[][], nodes: number, program: string): Promise<void> {
   const others: [string, StartRouters][] = [
     ['cache_aware', vllmRouter(program, '--policy cache_aware')],
@@ -152,4 +181,7 @@ else {
     }
   }
 }
-if (router === undefined) await measureCpu();
+if (router === undefined) {
+  await compareSharedPrefixes();
+  await measureCpu();
+}

@@ -65,13 +65,6 @@ describe('a relay with affinity', () => {
     expect(complaints(other).filter((text) => !text.includes('crossStackReferences'))).toEqual([]);
   });
 
-  it('warns that the alarm on server errors sees few requests', () => {
-    const { stack, vpc } = newStack();
-    const cluster = new SynktiCluster(stack, 'Model', { vpc, workload: WEB, deployment: { serverErrorAlarm: true } });
-    new AnswerRelay(stack, 'Relay', { cluster, affinity: true });
-    Annotations.fromStack(stack).hasWarning('*', Match.stringLikeRegexp('serverErrorAlarm fires late'));
-  });
-
   it("needs the cluster's own load balancer", () => {
     expect(() => synthRelay({ affinity: true, enginesUrl: 'http://llm' })).toThrow(
       /Test\/Relay: .*Remove one of the two/,

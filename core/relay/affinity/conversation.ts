@@ -1,109 +1,121 @@
 /**
- * Recognizes the turns of a conversation. Its key covers the model, the `prompt_cache_key`, and its opening: all messages
- * before the first answer. A prefix of fixed length would be the same for all conversations of an agent.
+ * Describes a request by the checksums of its prefixes. They end after each message, and at fixed distances from the start,
+ * because a text completion has no messages, and one message can hold both a document and a question about it.
  *
- * The prompt of a text completion does not show where its opening ends. It continues the longest earlier prompt with
- * which it begins, and takes that prompt's place.
+ * The model and the `cache_salt` come first, because an engine separates its cache by them. It ignores `prompt_cache_key`.
  */
 import { isObject, type JsonObject } from '../../text/json.js';
 import { textOf } from '../chunks.js';
 import type { AnswerRequest } from '../request.js';
 
-export interface Conversation {
-  readonly key: string;
-  /** The key of the turn before. It differs only for text completions. */
-  readonly previousKey: string;
-  /** The characters of the request stand in for its tokens, which only an engine can count. */
+export interface Prefix {
+  /** It has the length beside the checksum, because 32 bits would collide among the prefixes that a relay knows. */
+  readonly id: number;
+  /** Its share of the request's size. */
   readonly size: number;
 }
 
-/** Continues a checksum. The host provides a native one, because a request can have megabytes. */
+export interface Conversation {
+  /** It identifies the whole prompt. */
+  readonly key: string;
+  /** The key of the longest known prompt with which this one begins, or else its own. */
+  readonly previousKey: string;
+  /** The characters of the request stand in for its tokens, which only an engine can count. */
+  readonly size: number;
+  /** The shortest comes first, and the whole prompt is not among them. */
+  readonly prefixes?: readonly Prefix[];
+  /** The IDs of the few prefixes by which relays remember this prompt. Relays of 0.7.0 send none. */
+  readonly marks?: readonly number[];
+}
+
+/** Continues a checksum. The host provides a fast one, because a request can have megabytes. */
 export type Checksum = (text: string, before: number) => number;
 
-/** Earlier prompts are indexed by the checksum of their whole blocks of this many characters. */
-const BLOCK = 2_048;
-/** Only this many of the newest lengths are tried after a common prefix. To miss an older one costs less than a block. */
-const MAX_RESTS = 200;
+const MIN_STEP = 64;
+/** The distance between two prefixes grows with their length, so a match is at most this share too short. */
+const STEP_SHARE = 1 / 32;
+/** The ends of the first messages are remembered, because conversations share their instructions and documents. */
+const FIRST_ENDS = 4;
+/** Apart from those, only the ends of the last messages can be the end of a recent turn. */
+const LAST_ENDS = 64;
+export const MAX_MARKS = 32;
 
-export class Conversations {
-  readonly #checksum: Checksum;
-  /** By the checksum of whole blocks: the lengths of the rests that have followed them, and in how many prompts. */
-  readonly #rests = new Map<number, Map<number, number>>();
-
-  constructor(checksum: Checksum) {
-    this.#checksum = checksum;
-  }
-
-  of(
-    { api, body, text }: Pick<AnswerRequest, 'api' | 'body' | 'text'>,
-    isKnown: (key: string) => boolean,
-  ): Conversation {
-    const start = this.#checksum(JSON.stringify([body.model, body.prompt_cache_key, body.cache_salt]), 0);
-    if (api === 'completion') return { ...this.#keysOf(promptText(body.prompt), start, isKnown), size: text.length };
-    const key = String(openingOf(body).reduce((sum, part) => this.#checksum(part, sum), start));
-    return { key, previousKey: key, size: text.length };
-  }
-
-  /** Call it with 1 when a key becomes known, and with -1 when it is forgotten. */
-  count(key: string, change: 1 | -1): void {
-    const [, blocks, length] = key.split(' ').map(Number);
-    if (blocks === undefined || length === undefined) return;
-    const rests = this.#rests.get(blocks) ?? new Map<number, number>();
-    const count = (rests.get(length) ?? 0) + change;
-    rests.delete(length);
-    if (count > 0) rests.set(length, count);
-    if (rests.size > 0) this.#rests.set(blocks, rests);
-    else this.#rests.delete(blocks);
-  }
-
-  #keysOf(prompt: string, start: number, isKnown: (key: string) => boolean): Omit<Conversation, 'size'> {
-    const sums = [start];
-    for (let end = BLOCK; end <= prompt.length; end += BLOCK) {
-      sums.push(this.#checksum(prompt.slice(end - BLOCK, end), sums.at(-1) ?? start));
+export function conversationOf(
+  { api, body, text }: Pick<AnswerRequest, 'api' | 'body' | 'text'>,
+  checksum: Checksum,
+  isKnown: (key: string) => boolean,
+): Conversation {
+  const parts = api === 'completion' ? [promptText(body.prompt)] : partsOf(body);
+  const total = parts.reduce((all, part) => all + part.length, 0);
+  const prefixes: Prefix[] = [];
+  const ends: number[] = [];
+  let sum = checksum(JSON.stringify([body.model, body.cache_salt]), 0);
+  let [length, cut] = [0, MIN_STEP];
+  const id = (): number => (length % 2 ** 20) * 2 ** 32 + sum;
+  for (const [index, part] of parts.entries()) {
+    const [start, end] = [length, length + part.length];
+    while (length < end) {
+      const next = Math.min(cut, end);
+      sum = checksum(part.slice(length - start, next - start), sum);
+      length = next;
+      const isEnd = length === end && (index < FIRST_ENDS || index >= parts.length - LAST_ENDS);
+      if (length < total && isEnd) ends.push(id());
+      if (length < total && (isEnd || length === cut))
+        prefixes.push({ id: id(), size: (text.length * length) / total });
+      if (length === cut) cut += Math.max(MIN_STEP, Math.floor(cut * STEP_SHARE));
     }
-    const keyAt = (block: number, length: number): string => {
-      const sum = sums[block] ?? start;
-      return `${this.#checksum(prompt.slice(block * BLOCK, block * BLOCK + length), sum)} ${sum} ${length}`;
-    };
-    const key = keyAt(sums.length - 1, prompt.length % BLOCK);
-    for (let block = sums.length - 1; block >= 0; block--) {
-      const lengths = [...(this.#rests.get(sums[block] ?? start)?.keys() ?? [])]
-        .slice(-MAX_RESTS)
-        .sort((a, b) => b - a);
-      const length = lengths.find((one) => isKnown(keyAt(block, one)));
-      if (length !== undefined) return { key, previousKey: keyAt(block, length) };
-    }
-    return { key, previousKey: key };
   }
+  const key = String(id());
+  const previousKey = String([...ends, key].findLast((end) => isKnown(String(end))) ?? key);
+  return {
+    key,
+    previousKey,
+    size: text.length,
+    prefixes,
+    marks: marksOf(prefixes, [...ends.slice(0, FIRST_ENDS), id()]),
+  };
 }
+
+/** Most marks are near the end, where the next turn or another question branches off. */
+function marksOf(prefixes: readonly Prefix[], ends: readonly number[]): number[] {
+  const marks = new Set(ends);
+  for (let back = 1; back <= prefixes.length && marks.size < MAX_MARKS; back = Math.ceil(1.4 * back))
+    marks.add(prefixes.at(-back)?.id ?? 0);
+  return [...marks];
+}
+
+/** A function takes only a limited number of arguments. */
+const IDS_PER_CALL = 2_048;
 
 /** Each token ID becomes one character. Of several prompts, the first counts. */
 function promptText(prompt: unknown): string {
-  if (!Array.isArray(prompt)) return textOf(prompt).trimEnd();
+  if (!Array.isArray(prompt)) return textOf(prompt);
   if (!prompt.every((id) => typeof id === 'number')) return promptText(prompt[0]);
   let text = '';
-  for (let at = 0; at < prompt.length; at += BLOCK) text += String.fromCharCode(...prompt.slice(at, at + BLOCK));
+  for (let at = 0; at < prompt.length; at += IDS_PER_CALL)
+    text += String.fromCharCode(...prompt.slice(at, at + IDS_PER_CALL));
   return text;
 }
 
-const ASKING_ROLES: ReadonlySet<unknown> = new Set(['system', 'developer', 'user']);
 /** Some clients of the Messages API begin with such a line, which differs in each turn. vLLM leaves it out of the prompt. */
 const BILLING_LINE = 'x-anthropic-billing-header';
 
-function openingOf({ system, instructions, previous_response_id, messages, input }: JsonObject): string[] {
-  const contents = [system, instructions, previous_response_id];
-  let hasQuestion = false;
+function partsOf({ system, instructions, previous_response_id, messages, input }: JsonObject): string[] {
+  const parts: string[] = [];
+  const add = (content: unknown): void => {
+    for (const part of listOf(content)) {
+      const text = partText(part);
+      if (text !== '' && !text.startsWith(BILLING_LINE)) parts.push(text);
+    }
+  };
+  for (const content of [system, instructions, previous_response_id]) add(content);
   for (const message of listOf(messages ?? input)) {
-    const { role, content }: JsonObject = isObject(message) ? message : { role: 'user', content: message };
-    // A greeting of the assistant before the first question is no answer.
-    if (hasQuestion && !ASKING_ROLES.has(role)) break;
-    hasQuestion ||= role === 'user';
-    contents.push(content);
+    // The calls of the Responses API and their results have no role.
+    const { content, tool_calls }: JsonObject = isObject(message) && 'role' in message ? message : { content: message };
+    add(content);
+    add(tool_calls);
   }
-  return contents
-    .flatMap(listOf)
-    .map(partText)
-    .filter((text) => text !== '' && !text.startsWith(BILLING_LINE));
+  return parts;
 }
 
 const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? value : [value]);
@@ -111,5 +123,7 @@ const listOf = (value: unknown): readonly unknown[] => (Array.isArray(value) ? v
 /** Between turns, clients move `cache_control` to the newest message, and change a list with one text into that text. */
 function partText(part: unknown): string {
   if (!isObject(part)) return textOf(part);
-  return typeof part.text === 'string' ? part.text : JSON.stringify({ ...part, cache_control: undefined });
+  // The results of tools are most of an agent's prompt, and converting them to JSON would take too long.
+  const text = part.text ?? part.content ?? part.output;
+  return typeof text === 'string' ? text : JSON.stringify({ ...part, cache_control: undefined });
 }

@@ -3,12 +3,15 @@
  * Hints contain checksums and sizes, and no text of a request. Later releases may add fields.
  */
 import { isObject, type JsonObject, jsonIn } from '../../text/json.js';
+import { MAX_MARKS } from './conversation.js';
 import type { Home } from './homes.js';
 import type { NodeList } from './nodes.js';
 import type { Load } from './router.js';
 
 export interface Hints {
   readonly homes?: readonly Home[];
+  /** These requests are on their way to these nodes. */
+  readonly sent?: readonly Home[];
   /** These nodes have failed a turn of these conversations. */
   readonly failures?: readonly Home[];
   /** These are all open requests of the sender. */
@@ -23,8 +26,15 @@ const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && Numb
 const isKey = (value: unknown): boolean => typeof value === 'string' && /^[\d ]{1,40}$/.test(value);
 const isNode = (value: unknown): boolean =>
   typeof value === 'string' && /^\d+(\.\d+){3}:\d{1,5}$/.test(value) && URL.canParse(`http://${value}`);
-const isHome = ({ key, previousKey, size, node }: JsonObject): boolean =>
-  isKey(key) && isKey(previousKey) && isCount(size) && isNode(node);
+const isHome = ({ key, previousKey, size, node, marks = [], shared }: JsonObject): boolean =>
+  isKey(key) &&
+  isKey(previousKey) &&
+  isCount(size) &&
+  isNode(node) &&
+  Array.isArray(marks) &&
+  marks.length <= MAX_MARKS &&
+  marks.every(isCount) &&
+  (shared === undefined || (isObject(shared) && isKey(shared.key) && isCount(shared.size)));
 const areNodes = (value: unknown): boolean => Array.isArray(value) && value.every(isNode);
 const areAll = (value: unknown, isValid: (one: JsonObject) => boolean): boolean =>
   value === undefined || (Array.isArray(value) && value.every((one) => isObject(one) && isValid(one)));
@@ -33,9 +43,10 @@ const areAll = (value: unknown, isValid: (one: JsonObject) => boolean): boolean 
 export function parseHints(text: string): Hints {
   const hints = jsonIn(text);
   if (!isObject(hints)) return {};
-  const { homes, failures, loads, list } = hints;
+  const { homes, sent, failures, loads, list } = hints;
   const isValid =
     areAll(homes, isHome) &&
+    areAll(sent, isHome) &&
     areAll(failures, isHome) &&
     areAll(loads, ({ node, open, unread }) => isNode(node) && isCount(open) && isCount(unread)) &&
     (list === undefined || (isObject(list) && areNodes(list.healthy) && areNodes(list.others) && isCount(list.ageMs)));

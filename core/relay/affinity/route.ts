@@ -11,6 +11,8 @@ import type { Router } from './router.js';
 /** One request to a node. */
 export interface Visit {
   readonly node: string;
+  /** What the relays remember if the node answers. */
+  readonly home: Home;
   unread: number;
   isOpen: boolean;
   /** True if the node has refused the request, and so is not at fault. */
@@ -48,12 +50,18 @@ export class Route {
     // A continuation learns a node's context length from its refusal, so the second request can fit.
     const hasRefusedOnce = (node: string): boolean => visitsOf(node).every(({ isRefused }, i) => isRefused && i === 0);
     const candidates = unvisited.length > 0 || !this.#hasMetShortContext ? unvisited : nodes.filter(hasRefusedOnce);
-    const node = this.#router.choose(this.#conversation, candidates, nowMs);
+    const { homes, errors } = this.#router;
+    const matches = homes.matches(this.#conversation, nowMs);
+    const retested = last === undefined ? errors.takeRetest(candidates, nowMs) : null;
+    const node = retested ?? this.#router.choose(this.#conversation, candidates, nowMs, matches);
     if (node === null) return null;
-    const home = this.#router.homes.of(this.#conversation);
-    const unread = Math.max(0, this.#conversation.size - (home?.node === node ? home.size : 0));
+    const match = matches.get(node);
+    const { prefixes: _, ...remembered } = this.#conversation;
+    const home = { ...remembered, node, ...(match && { shared: { key: match.key, size: Math.round(match.size) } }) };
+    const unread = Math.max(0, home.size - (home.shared?.size ?? 0));
+    homes.expect(home, nowMs);
     this.#router.addLoad({ node, open: 1, unread });
-    const visit = { node, unread, isOpen: true, isRefused: false };
+    const visit = { node, home, unread, isOpen: true, isRefused: false };
     visits.push(visit);
     return visit;
   }
@@ -62,9 +70,8 @@ export class Route {
   answered(visit: Visit, nowMs: MonoMs): Home {
     this.#visits = [visit];
     this.#release(visit, 0);
-    const home = { ...this.#conversation, node: visit.node };
-    this.#router.settle(home, nowMs);
-    return home;
+    this.#router.settle(visit.home, nowMs);
+    return visit.home;
   }
 
   /**
@@ -72,7 +79,7 @@ export class Route {
    * turn, or the client's retry, must go elsewhere. Returns the hints for the other relays.
    */
   blame(nowMs: MonoMs): Home[] {
-    const failures = this.#visits.map(({ node }) => ({ ...this.#conversation, node }));
+    const failures = this.#visits.map(({ home }) => home);
     for (const failure of failures) this.#router.evict(failure, nowMs);
     return failures;
   }
@@ -96,6 +103,7 @@ export class Route {
 
   close(visit: Visit): void {
     this.#release(visit, 1);
+    this.#router.homes.withdraw(visit.home);
     visit.isOpen = false;
   }
 

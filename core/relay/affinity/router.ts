@@ -1,6 +1,7 @@
 /**
- * Chooses the node for a turn of a conversation: its home, unless that is above the bound on the load. Otherwise, it is
- * the node with the least to read and to keep in its cache.
+ * Chooses the node for a request, among those that are within the bound on the load. The next turn of a conversation goes
+ * to its home. Any other request goes to the node with its longest prefix, unless that node has so much more to read and
+ * to keep in its cache that a second copy is worth it. Otherwise, one system prompt would draw everything to one node.
  *
  * Relays tell each other their homes and loads (hints.ts). A relay that hears nothing decides from its own requests.
  * `npm run bench -- routing --half tuning` shows the effect of the constants.
@@ -9,6 +10,7 @@ import { hash32 } from '../../rng.js';
 import type { MonoMs } from '../../time.js';
 import { MINUTE_MS } from '../../units.js';
 import type { Checksum, Conversation } from './conversation.js';
+import { EngineErrors } from './engine-errors.js';
 import { type Home, Homes } from './homes.js';
 
 /** The requests of one relay on one node. */
@@ -24,6 +26,10 @@ const LOAD_FACTOR = 1.25;
 const LOAD_SLACK = 2;
 /** A character in a node's cache counts as this share of one that the node has yet to read. */
 const CACHE_WEIGHT = 0.5;
+/** A character that a node lacks counts as this many in its queue, because it also delays and displaces later requests. */
+const MISS_WEIGHT = 8;
+/** An engine drops what it has not used for long. So a prefix counts half after this time, and the newest copy is preferred. */
+const HALF_VALUE_MS = 10 * MINUTE_MS;
 /** Relays repeat their loads each second. */
 const PEER_LOADS_MS = 3_500;
 /** A node that fails its requests has the least load, so it would attract all new conversations. */
@@ -33,6 +39,7 @@ const MAX_FAILURES = 1_000;
 
 export class Router {
   readonly homes: Homes;
+  readonly errors = new EngineErrors();
   readonly #loads = new Map<string, Load>();
   readonly #peers = new Map<string, { readonly loads: readonly Load[]; readonly atMs: MonoMs }>();
   readonly #suspectSince = new Map<string, MonoMs>();
@@ -48,7 +55,12 @@ export class Router {
   }
 
   /** Returns null if there are no nodes. */
-  choose(conversation: Conversation, all: readonly string[], nowMs: MonoMs): string | null {
+  choose(
+    conversation: Conversation,
+    all: readonly string[],
+    nowMs: MonoMs,
+    matches = this.homes.matches(conversation, nowMs),
+  ): string | null {
     const nodes = all.filter((node) => all.length === 1 || node !== this.#failedNodes.get(conversation.key));
     const home = this.homes.of(conversation)?.node;
     for (const [node, sinceMs] of this.#suspectSince)
@@ -58,11 +70,19 @@ export class Router {
     const loads = this.#totalLoads(2 * trusted.length >= nodes.length ? trusted : nodes, nowMs);
     const total = loads.reduce((sum, { open }) => sum + open, 1);
     const free = loads.filter(({ open }) => open < Math.ceil((LOAD_FACTOR * total) / loads.length) + LOAD_SLACK);
-    if (home !== undefined && free.some(({ node }) => node === home)) return home;
+    // Many conversations can begin with the same request, so its repetition is no next turn.
+    const isNextTurn = conversation.previousKey !== conversation.key;
+    if (isNextTurn && home !== undefined && free.some(({ node }) => node === home)) return home;
     const sizes = this.homes.activeSizes(nowMs);
-    const cost = ({ node, unread }: Load): number => unread + CACHE_WEIGHT * (sizes.get(node) ?? 0);
+    const cost = ({ node, unread }: Load): number => {
+      const { size = 0, atMs = nowMs } = matches.get(node) ?? {};
+      return (
+        unread + CACHE_WEIGHT * (sizes.get(node) ?? 0) - (MISS_WEIGHT * size) / (1 + (nowMs - atMs) / HALF_VALUE_MS)
+      );
+    };
     const rank = ({ node }: Load): number => hash32(`${conversation.key} ${node}`);
-    return free.sort((a, b) => cost(a) - cost(b) || rank(a) - rank(b))[0]?.node ?? null;
+    const least = Math.min(...free.map(cost));
+    return free.filter((load) => cost(load) === least).sort((a, b) => rank(a) - rank(b))[0]?.node ?? null;
   }
 
   addLoad(change: Load): void {
@@ -85,7 +105,7 @@ export class Router {
 
   /** A node has failed a turn, for this relay or for another. */
   evict(failure: Home, nowMs: MonoMs): void {
-    if (this.homes.of(failure)?.node === failure.node) this.homes.delete(failure);
+    this.homes.delete(failure);
     if (this.#failedNodes.size >= MAX_FAILURES) this.#failedNodes.delete(this.#failedNodes.keys().next().value ?? '');
     this.#failedNodes.set(failure.key, failure.node);
     this.suspect(failure.node, nowMs);

@@ -15,11 +15,15 @@ export class AffinityRelays {
   readonly #folder = mkdtempSync(join(tmpdir(), 'synkti-relays-'));
   readonly #nodesFile = join(this.#folder, 'nodes.json');
   readonly #enginesUrl: URL;
-  readonly #readNodes: AffinityOptions['readNodes'];
+  readonly #options: AffinityOptions;
 
-  constructor(enginesUrl: string, readNodes: AffinityOptions['readNodes']) {
+  constructor(
+    enginesUrl: string,
+    readNodes: AffinityOptions['readNodes'],
+    publishErrors?: AffinityOptions['publishErrors'],
+  ) {
     this.#enginesUrl = new URL(enginesUrl);
-    this.#readNodes = readNodes;
+    this.#options = { readNodes, publishErrors };
   }
 
   async add(count: number): Promise<this> {
@@ -30,7 +34,7 @@ export class AffinityRelays {
       const port = Number(this.#enginesUrl.port);
       const peers = { address: `127.0.0.${2 + this.urls.length}`, port, nodesFile: this.#nodesFile };
       const options = { enginesUrl: this.#enginesUrl, silenceMs: 600_000, reasoningEnd: '</think>', log: silentLog };
-      const relay = new Relay({ ...options, affinity: { readNodes: this.#readNodes, peers } });
+      const relay = new Relay({ ...options, affinity: { ...this.#options, peers } });
       this.#relays.push(relay);
       this.urls.push(await listen(relay.server));
     }

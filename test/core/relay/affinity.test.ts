@@ -17,12 +17,13 @@ const user = (content: unknown) => ({ role: 'user', content });
 const ANSWER = { role: 'assistant', content: 'Yes.' };
 
 describe('a later request', () => {
-  function continues(api: AnswerApi, ...bodies: JsonObject[]): boolean {
+  function afterFirst(api: AnswerApi, first: JsonObject, later: JsonObject) {
     const homes = new Homes(crc32);
-    const of = (body: JsonObject = {}) => homes.conversationOf({ api, body, text: '' });
-    for (const body of bodies.slice(0, -1)) homes.set({ ...of(body), node: 'a' }, at(0));
-    return homes.of(of(bodies.at(-1))) !== undefined;
+    const of = (body: JsonObject) => homes.conversationOf({ api, body, text: ' '.repeat(100) });
+    homes.set({ ...of(first), node: 'a' }, at(0));
+    return { home: homes.of(of(later)), percent: homes.matches(of(later), at(0)).get('a')?.size ?? 0 };
   }
+  const continues = (...args: Parameters<typeof afterFirst>): boolean => afterFirst(...args).home !== undefined;
   const chat = (...messages: object[]) => ({ messages: [{ role: 'system', content: SYSTEM }, ...messages] });
   const marked = { cache_control: { type: 'ephemeral' } };
   const billed = (id: number) => [{ text: `x-anthropic-billing-header: ${id}` }, { text: SYSTEM }];
@@ -39,10 +40,6 @@ describe('a later request', () => {
       { input: '1' },
       { input: [user('1'), { type: 'function_call' }, user('2')] },
     ],
-    ['a longer prompt', 'completion', { prompt: `${SYSTEM}1\n` }, { prompt: `${SYSTEM}1 Yes. ${SYSTEM}` }],
-    ['a short prompt', 'completion', { prompt: '1' }, { prompt: ['1 2'] }],
-    ['a prompt of whole blocks', 'completion', { prompt: 'x'.repeat(2_048) }, { prompt: 'x'.repeat(2_050) }],
-    ['more token IDs', 'completion', { prompt: ids }, { prompt: [...ids, 1] }],
   ])('continues a conversation with %s', (_, api, first, later) => expect(continues(api, first, later)).toBe(true));
 
   it.each<[string, AnswerApi, JsonObject, JsonObject]>([
@@ -52,27 +49,27 @@ describe('a later request', () => {
     ['image', 'chat', chat(user([{ image_url: '1' }])), chat(user([{ image_url: '2' }]))],
     ['system prompt', 'messages', { system: '1' }, { system: '2' }],
     ['model', 'chat', { model: '1' }, { model: '2' }],
-    ['cache key', 'chat', { prompt_cache_key: '1' }, { prompt_cache_key: '2' }],
+    ['salt', 'chat', { cache_salt: '1' }, { cache_salt: '2' }],
     [
       'question and the same cache key',
       'responses',
       { prompt_cache_key: 'k', input: '1' },
       { prompt_cache_key: 'k', input: '2' },
     ],
-    ['end of its prompt', 'completion', { prompt: `${SYSTEM}1?` }, { prompt: `${SYSTEM}2?` }],
-    ['start of its prompt', 'completion', { prompt: `1${SYSTEM}` }, { prompt: `2${SYSTEM}` }],
-    ['token ID', 'completion', { prompt: [...ids, 1] }, { prompt: [...ids, 2] }],
   ])('starts a conversation with another %s', (_, api, first, later) =>
     expect(continues(api, first, later)).toBe(false),
   );
 
-  it('does not follow a bare system prompt that another conversation has continued', () => {
-    expect(continues('completion', ...['', '1', '2'].map((end) => ({ prompt: SYSTEM + end })))).toBe(false);
-  });
-
-  it('finds its prompt after another one of the same length has grown', () => {
-    expect(continues('completion', ...['1', '2', '1 more', '2 more'].map((prompt) => ({ prompt })))).toBe(true);
-  });
+  it.each<[string, unknown, unknown, number]>([
+    ['a longer prompt', `${SYSTEM}1\n`, `${SYSTEM}1 Yes. ${SYSTEM}`, 50],
+    ['a list of prompts', SYSTEM, [`${SYSTEM} 2`], 100],
+    ['more token IDs', ids, [...ids, 1], 100],
+    ['another first token ID', [1, ...ids], [2, ...ids], 0],
+    ['another end', `${SYSTEM}1?`, `${SYSTEM}2?`, 100],
+    ['another start', `1${SYSTEM}`, `2${SYSTEM}`, 0],
+  ])('finds the cached share of a text completion with %s', (_, first, later, percent) =>
+    expect(afterFirst('completion', { prompt: first }, { prompt: later }).percent).toBeCloseTo(percent, -1),
+  );
 });
 
 const conversation = (id: number, size = 100) => ({ key: String(id), previousKey: String(id), size });
@@ -228,6 +225,7 @@ it('ignores hints of which any value is damaged', () => {
   const node = '10.0.0.1:8000';
   const hints = {
     homes: [{ ...conversation(1), node }],
+    sent: [{ ...conversation(2), node, marks: [3], shared: { key: '1', size: 4 } }],
     loads: [{ node, open: 1, unread: 0 }],
     list: { healthy: [node], others: [node], ageMs: 5 },
   };

@@ -1,3 +1,4 @@
+import { isObject, parseJson } from '../json.js';
 import type { AwsError } from '../wire/error.js';
 import { Params } from '../wire/form.js';
 import { pairsOf } from '../wire/query-service.js';
@@ -72,9 +73,13 @@ function permissionsOf(host: PermissionHost, request: WireRequest, action: strin
       return action === 'GetCallerIdentity' ? [] : [needs(`sts:${action}`, params().string('RoleArn'))];
     case 'iam':
       return iamPermissions(host, action, params());
-    case 'monitoring':
+    case 'monitoring': {
       // The signature uses the name monitoring, policies use cloudwatch. Metrics have no ARN.
-      return [needs(`cloudwatch:${action}`)];
+      if (action !== 'PutMetricData') return [needs(`cloudwatch:${action}`)];
+      const json = parseJson(request.body.toString('utf8'));
+      const namespace = isObject(json) ? json.Namespace : params().string('Namespace');
+      return [needs(`cloudwatch:${action}`, '*', { 'cloudwatch:namespace': String(namespace) })];
+    }
     case 'cloudformation':
       return cloudformationPermissions(host, action, params());
     case 'lambda': {

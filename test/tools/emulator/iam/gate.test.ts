@@ -1,4 +1,4 @@
-import { CloudWatchClient, GetMetricDataCommand } from '@aws-sdk/client-cloudwatch';
+import { CloudWatchClient, GetMetricDataCommand, PutMetricDataCommand } from '@aws-sdk/client-cloudwatch';
 import {
   CreateFleetCommand,
   CreateLaunchTemplateCommand,
@@ -202,6 +202,14 @@ describe('a launch', () => {
     const reported = events.flatMap((event) => (event.type === 'denied' ? [event.denial.why] : []));
     expect(reported.some((why) => why.includes('aws:RequestTag/synkti:cluster web'))).toBe(true);
   });
+});
+
+test('a policy can limit metrics to a namespace', async () => {
+  const put = (Namespace: string) =>
+    node.cloudwatch.send(new PutMetricDataCommand({ Namespace, MetricData: [{ MetricName: 'A', Value: 1 }] }));
+  grant({ ...allow('cloudwatch:PutMetricData', '*'), Condition: { StringEquals: { 'cloudwatch:namespace': 'Own' } } });
+  await put('Own');
+  await expect(put('Other')).rejects.toThrow('is not authorized');
 });
 
 test('CloudWatch uses monitoring in signatures and cloudwatch in policies', async () => {
