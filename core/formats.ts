@@ -64,6 +64,8 @@ export const FORMAT = {
   keptFiles: 1,
   /** S3 `workdirs/`: tasks/queue/data/local-data.ts. */
   dataListing: 1,
+  /** S3 `checkpoints/`: tasks/queue/data/data-versions.ts. */
+  dataVersions: 1,
   /** S3 `inspection/requests/`, which also decides the form of the answer: tasks/inspection/protocol.ts. */
   inspection: 1,
   /** Envelope of all messages between nodes: gossip/keyring.ts. Nodes with different versions cannot communicate. */

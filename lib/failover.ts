@@ -40,8 +40,8 @@ export interface FailoverOptions {
    */
   readonly drainTime?: Duration;
   /**
-   * How long a scale-in or a rolling update waits for the tasks of a node that have no checkpoint folder, and would
-   * therefore start from the beginning on another node. Meanwhile, the node takes no new tasks. At most 24 hours.
+   * How long a scale-in or a rolling update waits for the tasks of a node that have not shown that they can save,
+   * and could start from the beginning on another node. Meanwhile, the node takes no new tasks. At most 24 hours.
    * With `Scaling.queue` and either several sizes of instance types or `capacity.totalVCpuMax`, a scale-in waits
    * without a limit.
    *

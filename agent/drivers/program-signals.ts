@@ -1,5 +1,6 @@
 /** Runs `stepStop` of core/stop for one run of a program: it reads /proc, sends the signals, and keeps the timer. */
 import type { StopOutcome } from '../../core/stop/outcome.js';
+import { hasSaveHandler } from '../../core/stop/process-tree.js';
 import {
   type ControlSignal,
   type ExitStatus,
@@ -88,6 +89,10 @@ export class ProgramSignals {
     if (results.some(({ isDelivered }) => isDelivered)) return null;
     const hasEnded = results.length > 0 || this.#state.hasRootEnded || this.#target.list().length === 0;
     return hasEnded ? 'the program has ended' : 'the program has no handler for SIGUSR1';
+  }
+
+  hasHandler(isNotified: boolean): boolean {
+    return hasSaveHandler(this.#target.list(), isNotified);
   }
 
   /** Pauses the shells before the program is notified by other means than a signal, since it may then save and exit. */

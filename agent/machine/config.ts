@@ -77,6 +77,8 @@ export interface RehearsalFolders {
   readonly shared: string | null;
   /** SYNKTI_MOUNT_POINTS: where tasks see their folders, at the same paths on every node (see stable-paths.ts). */
   readonly mountPoints: string | null;
+  /** SYNKTI_CACHE_DIR: one folder cache for all nodes. It has no lock, so it is only for a single task. */
+  readonly cache?: string | undefined;
 }
 
 const DEFAULT_HTTP_PORT = 7947;
@@ -134,7 +136,11 @@ export function readConfig(env: Readonly<Record<string, string | undefined>>): R
     taskUsers,
     serviceUsers,
     docker: { socketPath: env.SYNKTI_DOCKER_SOCKET || DOCKER_SOCKET, owner: env.SYNKTI_CONTAINER_OWNER || null },
-    rehearsal: { shared: env.SYNKTI_SHARED_FOLDER || null, mountPoints: env.SYNKTI_MOUNT_POINTS || null },
+    rehearsal: {
+      shared: env.SYNKTI_SHARED_FOLDER || null,
+      mountPoints: env.SYNKTI_MOUNT_POINTS || null,
+      cache: env.SYNKTI_CACHE_DIR,
+    },
     imdsEndpoint,
     awsEndpoint: env.AWS_ENDPOINT_URL,
     region: env.AWS_REGION ?? null,

@@ -104,7 +104,7 @@ export class TasksHost {
       onEvicted: (image) => log('info', 'image-evicted', { image }),
     });
     const cache = createFolderCache({
-      root: dataDir(stateDir),
+      root: options.rehearsal?.cache ?? dataDir(stateDir),
       onEvicted: (folder) => log('info', 'data-evicted', { folder }),
       freeUpOtherSpace: images.freeUpSpace,
     });
@@ -256,7 +256,7 @@ export class TasksHost {
         execution.saveOutput(effect.prefix);
         return;
       case 'keep-files':
-        execution.keepFiles(effect.reason, effect.byMs);
+        execution.keepFiles(effect);
         return;
       case 'note-task':
         execution.addToLog(effect.text);

@@ -152,6 +152,25 @@ export const handlersOfTermination = <P extends TreeProcess>(
     return select(tree, (one, lower) => (one.isShell || one.isMpi === true ? lower() : [one]), member);
   });
 
+/** These runtimes catch both signals whatever their program does. So does Go, whose programs have no common name. */
+const CATCHES_ALWAYS = /^(node(js)?|java|ruby[\d.]*|php[\d.]*)$/;
+
+/**
+ * Returns true if a program has a handler with which it may save in a drain. Its children do not count, because libraries
+ * give them handlers, as PyTorch does for its data loaders.
+ */
+export const hasSaveHandler = <P extends TreeProcess & { readonly name: string }>(
+  tree: readonly P[],
+  isNotified: boolean,
+): boolean =>
+  select(tree, (member, below) => {
+    const { handles, name } = member;
+    if (member.hasTrap === true) return [member];
+    if (member.isShell || member.isLauncher || member.isRunner === true) return below();
+    const takesNotice = isNotified && member.hasOtherUse !== true && handles.includes('SIGUSR1');
+    return (takesNotice || handles.includes('SIGTERM')) && !CATCHES_ALWAYS.test(name) ? [member] : [];
+  }).length > 0;
+
 /** Returns the topmost processes that are neither shells nor paused. */
 export const programsOf = <P extends TreeProcess>(tree: readonly P[], paused: ReadonlySet<number>): readonly P[] =>
   select(tree, (member, below) => (member.isShell || paused.has(member.pid) ? below() : [member]));

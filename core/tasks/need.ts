@@ -1,7 +1,7 @@
 /** Translates a task into the terms in which nodes are planned. */
 import type { Resources } from '../hardware/resources.js';
 import { type Need, PAYBACK_MS } from '../scaling/demand.js';
-import { isMovable } from './queue/nodes/movable.js';
+import { willBeMovable } from './queue/nodes/movable.js';
 import type { TaskSpec } from './queue/task.js';
 
 /** What a task asks for. sizes/fit.ts compares it with what a node offers. */
@@ -23,5 +23,5 @@ export function plannedNeed(spec: TaskSpec, measuredMs?: number): Need {
   if (spec.deadline !== null) return need;
   const runMs = Math.max(spec.expectedMs ?? measuredMs ?? Number.POSITIVE_INFINITY, measuredMs ?? 0);
   if (runMs <= PAYBACK_MS) return { ...need, shortRunMs: runMs };
-  return isMovable(spec, null) ? need : { ...need, mayBlockScaleIn: true };
+  return willBeMovable(spec) ? need : { ...need, mayBlockScaleIn: true };
 }

@@ -22,7 +22,6 @@ import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/files/
 import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
 import type { DockerEngine } from '../../drivers/docker-engine.js';
 import { workloadPidFile } from '../../drivers/process-group.js';
-import { type Skips, scanFolder } from '../files/scan.js';
 import { removeAsRoot } from '../program/container.js';
 import { runningDir } from '../program/stable-paths.js';
 import { asUser, cleanUpUser, removalCommand, runCommand, type TaskUsers } from '../program/task-users.js';
@@ -78,16 +77,6 @@ export function withTaskFolders(folders: ExecutionFolders, spec: TaskSpec): Exec
     // A program that continues from an image does not write its result again, so the image must have it (suspend/files.ts).
     resultPath: join(spec.suspend === true ? join(folders.home, 'exit') : folders.markerFolder, 'result.json'),
   };
-}
-
-/** The names that the agent itself uses in a home that is also the root. */
-const OWN_ENTRY = /^(work(\..*)?|workloads|marker|data\/\d+|inputs\.json|task\.log.*|snapshots|download)$/;
-
-/** Lists what a process has written beside its working folder. It can do that only where it runs as the agent's user. */
-export async function listBesideWork({ home }: ExecutionFolders): Promise<string[]> {
-  const skips: Skips = (rawPath) => OWN_ENTRY.test(rawPath) || rawPath.startsWith('.');
-  const scanned = await scanFolder(home, home, { followsLinks: false, skips });
-  return scanned.ok ? [...scanned.value.files.keys()].map((path) => `../${path}`) : [];
 }
 
 export async function createFolders({ root, home, workFolder, markerFolder }: ExecutionFolders): Promise<void> {

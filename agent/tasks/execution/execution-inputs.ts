@@ -1,8 +1,9 @@
 /** Fetches what the program of one execution needs from outside: its variables, credentials, data, and working folder. */
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { success } from '../../../core/result.js';
 import { secretsOfTask } from '../../../core/tasks/cluster-secrets.js';
 import { localDataOf } from '../../../core/tasks/queue/data/data-urls.js';
+import type { DataVersion } from '../../../core/tasks/queue/data/data-versions.js';
 import { setupLogKey } from '../../../core/tasks/queue/keys.js';
 import { liveLogDelayMs, setupLogDelayMs } from '../../../core/tasks/queue/reports/live-log.js';
 import type { TaskSpec, Workdir } from '../../../core/tasks/queue/task.js';
@@ -19,6 +20,7 @@ import type { OutputFolder } from '../inputs/producers.js';
 import { type Contents, type PreparedWorkdir, prepareWorkdir, SETUP_LOG } from '../inputs/workdir.js';
 import { LiveLog } from '../output/live-log.js';
 import type { ProgramExit } from '../program/program.js';
+import { describeData, noteDataChanges } from './data-changes.js';
 import { stampData } from './data-links.js';
 import type { ExecutionContext } from './execution-options.js';
 import { refuseOversizedData } from './full-disk.js';
@@ -34,6 +36,8 @@ interface DataSource {
   /** This is present for local data. */
   readonly localName?: string;
   readonly outputs?: readonly OutputFolder[];
+  /** This is present for a prefix in S3. */
+  readonly listed?: DataVersion;
 }
 
 export class ExecutionInputs {
@@ -100,6 +104,11 @@ export class ExecutionInputs {
         inputsPath,
         sources.map(({ outputs = [] }) => outputs),
       );
+    await noteDataChanges(
+      this.#options,
+      sources.flatMap(({ listed }) => listed ?? []),
+      this.#signal,
+    );
     return data;
   }
 
@@ -114,14 +123,17 @@ export class ExecutionInputs {
     const listing = await listData(url, transfer, this.#signal, findInputs);
     if (listing.note !== undefined) note(`${url}: ${listing.note}`);
     const { version, objects, outputs = [] } = listing;
-    return { url, bytes: totalBytes(objects), version, fill: fillWithData(listing, downloader), outputs };
+    const inS3 = listing.outputs === undefined && { listed: describeData(url, objects) };
+    return { url, bytes: totalBytes(objects), version, fill: fillWithData(listing, downloader), outputs, ...inS3 };
   }
 
   /** Copies the user's working folder to `target`. */
   async copyWorkdir(workdir: Workdir, sharedVariables: Environment, target: string): Promise<PreparedWorkdir> {
-    const { downloader, users, processPath } = this.#options;
+    const { downloader, users, processPath, rehearsal } = this.#options;
     const access = await this.requestAccess('host', sharedVariables);
-    const environment = { ...sharedVariables, ...access.environment };
+    // Packages can depend on what their installer has put into HOME, which must then last as long as they do.
+    const home = rehearsal?.cache !== undefined && { HOME: dirname(rehearsal.cache) };
+    const environment = { ...home, ...sharedVariables, ...access.environment };
     const acquire = async (source: string, fill: Fill, contents: Contents): Promise<string> => {
       const folder =
         contents === 'setup'

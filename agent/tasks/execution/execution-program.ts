@@ -1,9 +1,10 @@
 /** Starts an execution's program in its prepared folders, as a process or as a container, and sets its variables. */
+
 import { mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { deviceVariables } from '../../../core/sizes/gpus.js';
 import { withValues } from '../../../core/tasks/queue/arrays/placeholders.js';
-import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/files/task-folders.js';
+import { checkpointPathOf, isProjectTask, outputPathOf } from '../../../core/tasks/queue/files/task-folders.js';
 import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
 import { threadVariables } from '../../../core/tasks/threads.js';
 import type { Access } from '../../roles/access.js';
@@ -13,6 +14,7 @@ import { type StartResult, startProcess } from '../program/program.js';
 import type { CommandWrapper } from '../program/stable-paths.js';
 import { type ExecutionFolders, makeWorldWritable, type TaskFolders } from './execution-folders.js';
 import type { ExecutionContext } from './execution-options.js';
+import { provideHome } from './outside-files.js';
 
 type ContainerWork = Extract<TaskSpec['work'], { readonly kind: 'container' }>;
 
@@ -75,6 +77,7 @@ export async function startProgram(
       environment: {
         // In a mount namespace, the program knows its working folder under another path.
         PWD: prepared.visibleFolders.workFolder,
+        ...(prepared.user === null && isProjectTask(spec) && (await provideHome(folders, prepared.visibleFolders))),
         ...buildEnvironment(options, prepared),
         ...deviceVariables(devices),
       },

@@ -14,7 +14,7 @@ import { join } from 'node:path';
 import { homeOf } from '../../../core/tasks/queue/continuation/continuation.js';
 import { type CheckpointRef, taskKey } from '../../../core/tasks/queue/task.js';
 import { violatedRule } from '../../../core/tasks/rules.js';
-import type { KeepReason, WorkerEvent } from '../../../core/tasks/worker/port.js';
+import type { WorkerEvent } from '../../../core/tasks/worker/port.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import type { WallMs } from '../../../core/time.js';
 import { readTail } from '../../drivers/log-file.js';
@@ -46,7 +46,7 @@ import { Monitor } from './monitor.js';
 import { callHook } from './notify-hook.js';
 import { type ExitWithResult, withResultFile } from './result-file.js';
 import { startSuspendable } from './suspendable.js';
-import { type InitialState, WorkFolder } from './work-folder.js';
+import { type InitialState, type KeepRequest, WorkFolder } from './work-folder.js';
 
 type TaskStarted = Extract<WorkerEvent, { readonly type: 'task-started' }>;
 
@@ -132,7 +132,7 @@ export class Execution {
 
   async save(seq: number, deadlineMs: number): Promise<SaveResult> {
     if (this.#checkpoints === null) return blocked('the task has no checkpoint folder, or has not started');
-    return this.#checkpoints.save(seq, deadlineMs);
+    return (await Promise.all([this.#checkpoints.save(seq, deadlineMs), this.#monitor?.saves?.beforeCommit()]))[0];
   }
 
   /** Adds a line of the agent to the program's log. New messages must be notes, because users parse the last line. */
@@ -157,10 +157,10 @@ export class Execution {
   }
 
   /** Starts to upload the files that the program has left, and reports the end as an event. */
-  keepFiles(reason: KeepReason, byMs: number): void {
+  keepFiles(request: KeepRequest): void {
     const { fencingToken, onEvent } = this.#options;
     void this.#workFolder
-      .keep(reason, this.#monitor && this.#visibleFolders, byMs)
+      .keep(request, this.#monitor && this.#visibleFolders)
       .then(() => this.#notes.flush())
       .then(() => onEvent({ type: 'files-kept', task: this.#task, fencingToken }));
   }
@@ -217,10 +217,12 @@ export class Execution {
       return failedStart(error, this.#isNodeProblem);
     });
     this.#program = null;
-    await this.#monitor?.close();
-    if (!this.#isNotified && this.#stopTimeoutMs === Number.POSITIVE_INFINITY) {
+    const wasStopped = this.#isNotified || this.#stopTimeoutMs < Number.POSITIVE_INFINITY;
+    await this.#monitor?.close(wasStopped);
+    const notedOutside = this.#monitor && this.#workFolder.noteFilesOutside();
+    if (!wasStopped) {
       if (exit.exitCode === 0 && this.#options.spec.output === undefined) await this.#workFolder.noteDiscarded();
-      if (this.#monitor !== null && this.#user === null) await this.#workFolder.noteFilesBeside();
+      await notedOutside;
       // A client reads the notes for the last time when it sees the end. A drain has no time to wait for them.
       await this.#notes.flush();
     }
@@ -383,7 +385,8 @@ export class Execution {
     const restored = (start.restart === undefined ? restore : start.restart.from)?.manifest ?? null;
     log('info', 'task-started', { task, fencingToken, warm: this.#inputs.isWarm, restored });
     onEvent({ type: 'task-started', task, fencingToken, ...start });
-    this.#monitor = new Monitor({ ...this.#options, ...this.#folders, task, program, checkpoints });
+    const { listWritten } = this.#workFolder;
+    this.#monitor = new Monitor({ ...this.#options, ...this.#folders, task, program, checkpoints, listWritten });
   }
 
   #foldersWithHome(home: string | undefined): ExecutionFolders & TaskFolders {

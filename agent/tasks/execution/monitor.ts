@@ -16,10 +16,12 @@ import type { Program } from '../program/program.js';
 import { sampleIntervalMs } from '../program/usage.js';
 import type { ExecutionFolders } from './execution-folders.js';
 import type { ExecutionOptions } from './execution-options.js';
+import { SaveWatch, type SaveWatchOptions } from './save-watch.js';
 
 interface MonitorOptions
-  extends Pick<ExecutionFolders, 'markerFolder' | 'markerPath' | 'logPath'>,
-    Pick<ExecutionOptions, 'spec' | 'devices' | 'fencingToken' | 'log' | 'onEvent' | 'transfer'> {
+  extends SaveWatchOptions,
+    Pick<ExecutionFolders, 'markerFolder' | 'logPath'>,
+    Pick<ExecutionOptions, 'devices' | 'log' | 'transfer'> {
   readonly task: string;
   readonly program: Program;
   /** The execution's checkpoints, or null if the task has no checkpoint folder. */
@@ -33,6 +35,8 @@ const FAST_POLL_MS = SECOND_MS;
 const MIN_PAUSE_FACTOR = 20;
 
 export class Monitor {
+  /** It is null if the task has no checkpoint folder. */
+  readonly saves: SaveWatch | null;
   readonly #options: MonitorOptions;
   readonly #markerWatcher: FSWatcher | null;
   readonly #liveLog: LiveLog;
@@ -53,6 +57,7 @@ export class Monitor {
   constructor(options: MonitorOptions) {
     this.#options = options;
     this.#markerWatcher = options.checkpoints?.onMarkerReplaced === undefined ? null : this.#watchMarker();
+    this.saves = options.checkpoints?.onMarkerReplaced === undefined ? null : new SaveWatch(options);
     this.#liveLog = new LiveLog(options);
     const { devices = [] } = options;
     this.#gpus = new GpuMeter(devices);
@@ -75,7 +80,7 @@ export class Monitor {
   }
 
   /** Stops watching, after the program has ended. */
-  async close(): Promise<void> {
+  async close(wasStopped: boolean): Promise<void> {
     clearTimeout(this.#sampleTimer);
     this.#stopWatchingGpus?.();
     this.#liveLog.close();
@@ -85,6 +90,7 @@ export class Monitor {
     this.#isClosed = true;
     this.#markerWatcher?.close();
     clearTimeout(this.#pollTimer);
+    await this.saves?.close(wasStopped ? 'stopped' : 'ended');
   }
 
   #watchMarker(): FSWatcher | null {

@@ -10,12 +10,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Overlay } from '../../../core/tasks/queue/checkpoints/checkpoint-details.js';
 import { restoreNotes } from '../../../core/tasks/queue/checkpoints/restore-notes.js';
 import { sourceOf } from '../../../core/tasks/queue/continuation/continuation.js';
+import { isCredentialFile } from '../../../core/tasks/queue/files/credential-files.js';
 import { discardedText } from '../../../core/tasks/queue/files/discarded-files.js';
 import { isAtOrBelow, toRaw } from '../../../core/tasks/queue/files/file-names.js';
 import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/files/task-folders.js';
-import { taskKey, type Workdir } from '../../../core/tasks/queue/task.js';
+import { type CheckpointRef, taskKey, type Workdir } from '../../../core/tasks/queue/task.js';
 import type { KeepReason } from '../../../core/tasks/worker/port.js';
-import { several } from '../../../core/text/format.js';
+import type { WrittenFile } from '../../../core/tasks/written-files.js';
 import { SECOND_MS } from '../../../core/units.js';
 import { Damaged } from '../bucket/download.js';
 import type { CheckpointsOptions } from '../checkpoint/checkpoint.js';
@@ -24,21 +25,29 @@ import { restoreOverlay } from '../checkpoint/overlay.js';
 import { describeRestored, restoredBytes, restoreFiles, restoreFolderModes } from '../checkpoint/restore.js';
 import { CLOCK_TICK_MS } from '../checkpoint/staging.js';
 import { Baseline, isBytecodeCache } from '../files/baseline.js';
+import { NS_PER_MS } from '../files/file-info.js';
 import { correctFuture, folderTimes, justBefore, setTimes, type Times } from '../files/provided-times.js';
 import { type Skips, scanFolder } from '../files/scan.js';
-import { FileKeeper, type Selection } from '../output/kept-files.js';
+import { FileKeeper, readKeptSoFar, type Selection } from '../output/kept-files.js';
 import { type ProvidedFiles, readProvidedFiles, saveOutput } from '../output/output.js';
 import type { Mount } from '../output/output-links.js';
 import { changeOwner } from '../program/task-users.js';
 import { provideData } from './data-links.js';
-import { type ExecutionFolders, listBesideWork, rejectLinks, type TaskFolders } from './execution-folders.js';
+import { type ExecutionFolders, rejectLinks, type TaskFolders } from './execution-folders.js';
 import type { Environment, ExecutionInputs } from './execution-inputs.js';
 import type { ExecutionContext } from './execution-options.js';
 import { refuseOversizedData } from './full-disk.js';
 import { inheritCheckpoint } from './inherit.js';
+import { discardedOutside } from './outside-files.js';
 import { layResults, noteShadowedOutputs } from './result-layers.js';
 
 export type InitialState = Pick<CheckpointsOptions, 'origin' | 'restored' | 'preparedMs' | 'baseline' | 'overlay'>;
+
+export interface KeepRequest {
+  readonly reason: KeepReason;
+  readonly byMs: number;
+  readonly checkpoint?: CheckpointRef;
+}
 
 /** The working folder is also the home folder, in which programs keep their caches and settings under such names. */
 const isHidden: Skips = (rawPath) => /(^|\/)\.[^/]*$/.test(rawPath);
@@ -55,6 +64,9 @@ export class WorkFolder {
   #providedOutput: ProvidedFiles = new Map();
   /** The times of the user's files. */
   #times: Times = new Map();
+  /** The paths of those that come from the user's machine. */
+  #sent: ReadonlySet<string> = new Set();
+  #notedOutside: Promise<void> | undefined;
   /** The times in place of those that lie in the future. */
   #corrected: Times = new Map();
   #origin: CheckpointOrigin | null = null;
@@ -96,6 +108,7 @@ export class WorkFolder {
     const times = new Map([...given, ...this.#corrected]);
     await setTimes(workFolder, new Map([...times, ...folderTimes(times)]));
     this.#times = times;
+    this.#sent = new Set([...layering.sent.keys()].filter((path) => !ofResults.has(path)));
     if (outputFolder !== workFolder) this.#providedOutput = await readProvidedFiles(outputFolder, workFolder);
     return variables;
   }
@@ -186,21 +199,40 @@ export class WorkFolder {
    * Uploads what a task without an output has left: see `FileKeeper.keep`.
    * @param visible is null if the program never started. The folder may then even be that of another task.
    */
-  keep(reason: KeepReason, visible: TaskFolders | null, byMs: number): Promise<void> {
+  keep({ reason, byMs, checkpoint }: KeepRequest, visible: TaskFolders | null): Promise<void> {
     const select = async (): Promise<Selection | null> =>
       visible && {
         workFolder: this.#folders.workFolder,
         visibleFolder: visible.workFolder,
         mounts: this.#mounts(visible, ['checkpointFolder', 'outputFolder']),
-        skips: await (reason === 'empty-output' ? this.#onlyOtherFiles() : this.#onlyNamedFolders()),
+        ...(reason === 'interruption'
+          ? {
+              skips: await this.#onlyUnsavedResults(),
+              earlier: await readKeptSoFar(this.#options),
+              withholds: isCredentialFile,
+            }
+          : { skips: await (reason === 'empty-output' ? this.#onlyOtherFiles() : this.#onlyNamedFolders()) }),
       };
-    return this.#keeper.keep(select, byMs, reason === 'cancel');
+    return this.#keeper.keep(select, byMs, reason === 'cancel' ? { ...(checkpoint && { checkpoint }) } : null);
   }
 
   /** Resolves when the folder can be deleted. */
-  close(): Promise<void> {
-    return this.#keeper.close();
+  async close(): Promise<void> {
+    await Promise.all([this.#keeper.close(), this.#notedOutside]);
   }
+
+  /** Lists the task's own files, those nearest to the top first. */
+  readonly listWritten = async (): Promise<WrittenFile[]> => {
+    const { workFolder } = this.#folders;
+    const scanned = await scanFolder(workFolder, workFolder, { followsLinks: false, skips: await this.#skips() });
+    if (!scanned.ok) throw new Error(scanned.error.reason.replace('checkpoint folder', 'working folder'));
+    return [...scanned.value.files.values()].flatMap(({ path, bytes, createdNs, changedNs, modifiedNs }) => {
+      // A new mode or a hard link touches a file too.
+      if (Math.abs(Number(modifiedNs / 1_000n) - (this.#times.get(path) ?? Number.NaN)) <= 1) return [];
+      const [createdMs, changedMs] = [Number(createdNs / NS_PER_MS), Number(changedNs / NS_PER_MS)];
+      return { path, bytes, createdMs, changedMs, replacesSent: this.#sent.has(path) };
+    });
+  };
 
   /** Names the files that the task wrote outside its output folder, those nearest to the top first. It never rejects. */
   async noteDiscarded(): Promise<void> {
@@ -212,14 +244,10 @@ export class WorkFolder {
     if (scanned?.ok && scanned.value.files.size > 0) note(discardedText([...scanned.value.files.keys()]));
   }
 
-  /** In AWS, the program would have failed, because it cannot write there. */
-  async noteFilesBeside(): Promise<void> {
+  noteFilesOutside(): Promise<void> {
     const { spec, note } = this.#options;
-    const paths = spec.suspend === true ? [] : await listBesideWork(this.#folders).catch(() => []);
-    if (paths.length === 0) return;
-    note(
-      `Discarded what the task wrote outside the folder that was sent: ${several(paths)}. To keep such files, send the parent folder, as "--project .." does.`,
-    );
+    this.#notedOutside = discardedOutside(spec, this.#folders).then((notes) => notes.forEach(note));
+    return this.#notedOutside;
   }
 
   /** Git rewrites its index even in commands that only read, so the repository of `--git` is never the task's own. */
@@ -250,6 +278,13 @@ export class WorkFolder {
     const skipsOthers = named.includes('.') ? await this.#skips() : () => true;
     const isOnPath = (rawPath: string) => named.some((top) => isAtOrBelow(rawPath, top) || isAtOrBelow(top, rawPath));
     return (rawPath) => !isOnPath(rawPath) && skipsOthers(rawPath);
+  }
+
+  /** Selects what the task wrote into its output folder, apart from the checkpoint folder. */
+  async #onlyUnsavedResults(): Promise<Skips> {
+    const [skipsProvided, skipsOthers] = [await this.#skips(), await this.#onlyNamedFolders()];
+    const saved = toRaw(this.#checkpointPath ?? '');
+    return (rawPath) => rawPath === saved || skipsProvided(rawPath) || skipsOthers(rawPath);
   }
 
   #mounts(visible: TaskFolders, names: readonly (keyof TaskFolders)[]): Mount[] {

@@ -4,6 +4,7 @@ import { classify } from '../../../aws/errors.js';
 import { inParallel } from '../../../aws/parallel.js';
 import { isTemporary } from '../../../aws/retry.js';
 import { specOf } from '../../../aws/tasks/end.js';
+import { withKeptSave } from '../../../aws/tasks/kept.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import type { Transfer } from '../../../aws/transfer.js';
@@ -19,7 +20,7 @@ export function recordFinder(reader: Pick<QueueReader, 'read'>, store: QueueStor
   const read = async (run: Run): Promise<TaskRecord | null> => {
     const view = (await reader.read([run.id])).tasks.find(({ key }) => key === taskKey(run));
     const spec = view === undefined ? null : await specOf(store, view);
-    return spec === null || view?.lease == null ? null : { spec, lease: view.lease };
+    return spec === null || view?.lease == null ? null : withKeptSave(store, { spec, lease: view.lease });
   };
   // A reader keeps the objects of one call for the next, so calls must not overlap.
   const enqueue = serialQueue();

@@ -1,5 +1,6 @@
-/** Uploads the files that a task without an output has left: see core/tasks/queue/files/kept-files.ts. */
+/** Uploads the files that an execution without an output has left: see core/tasks/queue/files/kept-files.ts. */
 import { setMaxListeners } from 'node:events';
+import type { Transfer } from '../../../aws/transfer.js';
 import { MAX_FILES } from '../../../core/tasks/queue/checkpoints/manifest.js';
 import { findCredentials } from '../../../core/tasks/queue/files/credential-files.js';
 import { storedName } from '../../../core/tasks/queue/files/file-names.js';
@@ -10,12 +11,13 @@ import {
   MAX_KEPT_BYTES,
   MAX_LISTED_ENTRIES,
   MAX_REASON_LENGTH,
+  NOTHING_KEPT,
   splitBySize,
   writeKeptFiles,
 } from '../../../core/tasks/queue/files/kept-files.js';
 import { listPaths } from '../../../core/tasks/queue/files/path-list.js';
-import { keptKey, keptPrefix } from '../../../core/tasks/queue/keys.js';
-import type { Run } from '../../../core/tasks/queue/task.js';
+import { KEPT, keptKey, keptPrefix } from '../../../core/tasks/queue/keys.js';
+import { type Run, taskKey } from '../../../core/tasks/queue/task.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { showBytes } from '../../../core/text/format.js';
 import { mapConcurrently, withDeadline } from '../bucket/requests.js';
@@ -43,10 +45,32 @@ export interface Selection {
   readonly visibleFolder: string;
   readonly mounts: readonly Mount[];
   readonly skips: Skips;
+  /** What the bucket has of earlier executions, if that counts toward the limits. */
+  readonly earlier?: Amount;
+  /** Tells the files that must not reach the bucket. */
+  readonly withholds?: (path: string) => boolean;
+}
+
+type Amount = Pick<KeptFiles, 'files' | 'bytes'>;
+
+export async function readKeptSoFar({
+  spec,
+  transfer,
+}: {
+  spec: Run;
+  transfer: Pick<Transfer, 'list'>;
+}): Promise<Amount> {
+  const amount = { files: 0, bytes: 0 };
+  for (let token: string | null = null; ; ) {
+    const page = await transfer.list(null, `${KEPT}${taskKey(spec)}/`, token, AbortSignal.timeout(KEPT_SUMMARY_MS));
+    amount.files += page.objects.length;
+    amount.bytes += totalBytes(page.objects);
+    if (!page.more) return amount;
+    token = page.next ?? null;
+  }
 }
 
 const UPLOAD_FAILED = 'the upload failed';
-const NOTHING: KeptFiles = { files: 0, bytes: 0, emptyFolders: [], links: [], leftOut: [] };
 
 export class FileKeeper {
   readonly #options: KeeperOptions;
@@ -64,9 +88,13 @@ export class FileKeeper {
   /**
    * Uploads files until `byMs`, and then the summary. A further call only moves that deadline. It never rejects. All of
    * the task's processes must have ended, because the files are read in place.
-   * @param isAwaited if true, a user waits for the summary, so there is one even without files
+   * @param awaited if not null, a user waits for the summary and these fields of it, so there is one even without files
    */
-  keep(select: () => Promise<Selection | null>, byMs: number, isAwaited = false): Promise<void> {
+  keep(
+    select: () => Promise<Selection | null>,
+    byMs: number,
+    awaited: Pick<KeptFiles, 'checkpoint'> | null = null,
+  ): Promise<void> {
     clearTimeout(this.#timer);
     this.#timer = setTimeout(() => this.#timeUp.abort(), Math.max(0, byMs - this.#options.nowMs()));
     const onError = (error: unknown): undefined =>
@@ -74,7 +102,7 @@ export class FileKeeper {
     this.#upload ??= select()
       .then((selection) => selection && this.#keep(selection))
       .catch(onError)
-      .then((kept) => (kept || isAwaited ? this.#putSummary(kept ?? NOTHING) : undefined))
+      .then((kept) => (kept || awaited ? this.#putSummary({ ...(kept ?? NOTHING_KEPT), ...awaited }) : undefined))
       .catch(onError);
     return this.#upload;
   }
@@ -88,15 +116,21 @@ export class FileKeeper {
 
   async #keep(selection: Selection): Promise<KeptFiles | null> {
     const { maxBytes = MAX_KEPT_BYTES } = this.#options;
-    const { workFolder, visibleFolder } = selection;
-    const skips = this.#withEntryLimit(selection.skips);
+    const { workFolder, visibleFolder, earlier = NOTHING_KEPT, withholds = () => false } = selection;
+    const skips = this.#withEntryLimit(selection.skips, earlier.files);
     const scanned = await scanFolder(workFolder, workFolder, { followsLinks: false, visibleFolder, skips });
     if (!scanned.ok) throw new Error(scanned.error.reason.replace('checkpoint folder', 'working folder'));
     const scan = scanned.value;
     const { files, omitted } = await selectFiles(scan, { ...selection, outputFolder: workFolder });
     if (files.length === 0 && this.#leftOut.size === 0) return null;
 
-    const { fitting, others } = splitBySize(files, maxBytes);
+    // The raw path of a link is that of its target.
+    const isWithheld = ({ path, rawPath }: FileInfo): boolean => withholds(path) || withholds(rawPath);
+    for (const { path } of files.filter(isWithheld)) this.#leaveOut('they can hold credentials', path);
+    const { fitting, others } = splitBySize(
+      files.filter((file) => !isWithheld(file)),
+      maxBytes - earlier.bytes,
+    );
     for (const { path } of [...others].reverse()) this.#leaveOut(`the limit is ${showBytes(maxBytes)}`, path);
     const uploaded = (
       await mapConcurrently(fitting, (file, index) => this.#uploadFile(file, index, workFolder))
@@ -129,9 +163,9 @@ export class FileKeeper {
   }
 
   /** A scan fails as a whole beyond its limit, which would cost the logs too. */
-  #withEntryLimit(skips: Skips): Skips {
+  #withEntryLimit(skips: Skips, earlierCount: number): Skips {
     const { maxEntries = MAX_FILES } = this.#options;
-    let count = 0;
+    let count = earlierCount;
     return (rawPath) => {
       if (skips(rawPath)) return true;
       if (++count <= maxEntries) return false;

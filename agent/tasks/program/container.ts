@@ -111,6 +111,7 @@ export async function startContainer(engine: DockerEngine, options: ContainerOpt
     commands,
     writers: pausable?.writers ?? HIDDEN_WRITERS,
     notify: () => signals.notify(findResumingSessions),
+    hasHandler: (isNotified) => signals.hasHandler(isNotified),
     notifiedNames: () => signals.notifiedNames,
     expectNotification: () => signals.expectNotification(),
     stop: (timeoutMs) => signals.stop(timeoutMs),
@@ -170,7 +171,10 @@ const nodeFailure = (problem: string): ProgramExit => ({ exitCode: null, signal:
 
 const isUnreachable = (result: DockerResult<unknown>): boolean => !result.ok && result.error.status === 0;
 
-type Signals = Pick<ProgramSignals, 'notify' | 'notifiedNames' | 'expectNotification' | 'stop' | 'afterRootEnded'>;
+type Signals = Pick<
+  ProgramSignals,
+  'notify' | 'hasHandler' | 'notifiedNames' | 'expectNotification' | 'stop' | 'afterRootEnded'
+>;
 
 /**
  * Sends signals through Docker's API, which reaches only the container's first process. This is the fallback when the
@@ -181,6 +185,7 @@ function signalsThroughDocker(engine: DockerEngine, id: string): Signals {
   let killAtMs = Number.POSITIVE_INFINITY;
   return {
     notifiedNames: [],
+    hasHandler: () => false,
     async notify() {
       const inspected = await engine.inspect(id);
       const command = (inspected.ok && inspected.value?.command) || [];

@@ -40,6 +40,8 @@ export interface Program {
    * Sends SIGUSR1 if the program handles it. Returns null if the signal reached a handler, and otherwise the reason.
    */
   notify(): Promise<string | null>;
+  /** Returns true if the program handles SIGTERM, or SIGUSR1 in case it `isNotified` with that signal. */
+  hasHandler(isNotified: boolean): boolean;
   /** Returns the names of the programs that were sent SIGUSR1. */
   notifiedNames(): readonly string[];
   /**
@@ -211,6 +213,7 @@ export function adoptProcess(running: RunningProcess): Program {
     user: running.user,
     commands: running.commands,
     notify: () => signals.notify(findResumingSessions),
+    hasHandler: (isNotified) => signals.hasHandler(isNotified),
     notifiedNames: () => signals.notifiedNames,
     expectNotification: () => signals.expectNotification(),
     stop: (timeoutMs, suspends) => signals.stop(timeoutMs, suspends),

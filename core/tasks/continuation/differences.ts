@@ -33,29 +33,33 @@ const MAX_SHOWN = 160;
 const CONTEXT = 30;
 
 /** Returns `new (was: old)`. Of a long command, it shows the part in which the difference begins. */
-export function beforeAndAfter({ before, after }: Difference): string {
+export function beforeAndAfter({ before, after }: Difference, isWhole = false): string {
   const [old, now] = [before ?? 'none', after ?? 'none'];
   let equal = 0;
   while (equal < old.length && old[equal] === now[equal]) equal++;
   const start = equal > MAX_SHOWN - CONTEXT ? equal - CONTEXT : 0;
   const shown = (text: string): string =>
-    `${start > 0 ? '...' : ''}${text.slice(start, start + MAX_SHOWN)}${text.length > start + MAX_SHOWN ? '...' : ''}`;
+    isWhole
+      ? text
+      : `${start > 0 ? '...' : ''}${text.slice(start, start + MAX_SHOWN)}${text.length > start + MAX_SHOWN ? '...' : ''}`;
   return printable(`${shown(now)} (was: ${shown(old)})`).replace(/\s+/g, ' ');
 }
 
 /** A forgotten option or variable is easy to miss, so a line names many of them, but only a few files. */
 const MOST_NAMED: Partial<Record<string, number>> = { option: 40, variable: 20, secret: 20 };
 
-/** Returns one line for each kind. */
-export function differenceLines(differences: readonly Difference[]): string[] {
+/** Returns one line for each kind. @param isWhole whether to shorten no list and no value */
+export function differenceLines(differences: readonly Difference[], isWhole = false): string[] {
   return Object.entries(SUBJECTS).flatMap(([kind, subject]) => {
     const own = differences.filter((one) => one.kind === kind);
     const list = (some: readonly Difference[]): string =>
       several(
         some.map((one) =>
-          one.before === undefined ? printable(one.name).replace(/\s/g, ' ') : `${one.name} ${beforeAndAfter(one)}`,
+          one.before === undefined
+            ? printable(one.name).replace(/\s/g, ' ')
+            : `${one.name} ${beforeAndAfter(one, isWhole)}`,
         ),
-        MOST_NAMED[kind],
+        isWhole ? some.length : MOST_NAMED[kind],
       );
     if (own.length === 0) return [];
     if (own[0]?.before !== undefined) return `${subject}: ${list(own)}`;

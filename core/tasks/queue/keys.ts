@@ -28,9 +28,10 @@
  *     tasks/checkpoints/<task>/<token>/<seq>.details           its times, links, and names (checkpoints/checkpoint-details.ts)
  *     tasks/checkpoints/<task>/<token>/<seq>.states.json       see checkpoints/checkpoint-states.ts
  *     tasks/checkpoints/<task>/<token>/last-upload             the duration of a slow upload (checkpoints/last-upload.ts)
+ *     tasks/checkpoints/<task>/<token>/data                    the objects in S3 that the execution got (data/data-versions.ts)
  *     tasks/checkpoints/<task>/<token>/files/<seq>-<sha256>    a file's content, which checkpoint <seq> uploaded
  *     tasks/checkpoints/<task>/<token>/packs/<seq>-<random>    chunks of files, instead of that (chunks/chunk.ts)
- *     tasks/checkpoints/kept/<task>/<token>/<path>             what a task without an output has left (files/kept-files.ts)
+ *     tasks/checkpoints/kept/<task>/<token>/<path>             what an execution without an output has left (files/kept-files.ts)
  *     tasks/checkpoints/kept/<task>/<token>.summary            the KeptFiles for that folder
  *
  * The object in `tasks/open/` is called the task's open object. A task without one must not run.

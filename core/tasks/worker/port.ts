@@ -14,6 +14,7 @@ import type { Offer } from '../../sizes/fit.js';
 import type { MonoMs, WallMs } from '../../time.js';
 import type { CopiedLease } from '../continuation/carried.js';
 import type { ChangedFiles } from '../queue/checkpoints/slow-save.js';
+import type { FilesAtRisk } from '../queue/files/at-risk.js';
 import type { PathList } from '../queue/files/path-list.js';
 import type { ResultFile } from '../queue/reports/result-file.js';
 import type { CheckpointRef, Lease, TaskSpec, Usage } from '../queue/task.js';
@@ -79,6 +80,10 @@ export type WorkerEvent =
   | ({ readonly type: 'task-signaled'; readonly names: readonly string[] } & ExecutionId)
   /** A notification reached no handler, so the task will not save its state before SIGTERM. */
   | ({ readonly type: 'task-not-notified' } & ExecutionId)
+  /** The program has written into its checkpoint folder, or has a handler for the signals of a drain. */
+  | ({ readonly type: 'task-can-save' } & ExecutionId)
+  /** What the program has written outside its checkpoint folder so far. */
+  | ({ readonly type: 'files-at-risk'; readonly files: FilesAtRisk; readonly bytes: number } & ExecutionId)
   /** The task replaced its checkpoint marker, so its folder is consistent. */
   | ({ readonly type: 'task-marked'; readonly progress: number | null } & ExecutionId)
   /**
@@ -124,7 +129,7 @@ export type WorkerEvent =
   /** The host has done what it could for `keep-files`. */
   | ({ readonly type: 'files-kept' } & ExecutionId);
 
-export type KeepReason = 'failure' | 'empty-output' | 'cancel';
+export type KeepReason = 'failure' | 'empty-output' | 'cancel' | 'interruption';
 
 /** What the host found out about the checkpoint that it restored: see checkpoint-states.ts. */
 export interface CheckpointOrigin {
@@ -234,7 +239,13 @@ export type WorkerEffect =
    * Uploads the files that the program has left until `byMs`, and then their summary (queue/files/kept-files.ts). Repeating it
    * only brings the deadline forward. `files-kept` follows.
    */
-  | ({ readonly type: 'keep-files'; readonly reason: KeepReason; readonly byMs: MonoMs } & ExecutionId)
+  | ({
+      readonly type: 'keep-files';
+      readonly reason: KeepReason;
+      readonly byMs: MonoMs;
+      /** The summary names this checkpoint, which no lease does. */
+      readonly checkpoint?: CheckpointRef;
+    } & ExecutionId)
   /** Adds a line to the log of an execution. This is only for the lines that 0.4.0 has: see queue/reports/notes.ts. */
   | ({ readonly type: 'note-task'; readonly text: string } & ExecutionId)
   /** Uploads the full log of an execution to this key. */

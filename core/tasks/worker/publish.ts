@@ -13,7 +13,9 @@ export function reconcilePublish(state: WorkerState): void {
   const free = freeResources(state);
   // Free memory is of no use to peers if this node would refuse their tasks anyway.
   const canTakeTask = acceptsTasks(state) && free.slots > 0;
-  const immovable = [...state.tasks.values()].filter(({ spec, leaseState }) => !isMovable(spec, leaseState.lease));
+  const immovable = [...state.tasks.values()].filter(
+    (task) => !isMovable(task.spec, task.leaseState.lease, task.canSave),
+  );
   const record = {
     freeMemoryMiB: canTakeTask ? Math.max(0, free.memoryMiB) : 0,
     freeGpuMemoryMiB: canTakeTask ? Math.max(0, usableGpuMemoryMiB(free)) : 0,

@@ -13,7 +13,7 @@ import type { Ending } from '../gates/decide.js';
 import type { GateEntry } from '../gates/gate.js';
 import type { ReportedExecution } from '../queue/reports/usage-report.js';
 import type { Lease, TaskRecord, TaskSpec } from '../queue/task.js';
-import type { PeerMessage, PeerView, WorkerEffect, WorkerRole } from './port.js';
+import type { ExecutionId, PeerMessage, PeerView, WorkerEffect, WorkerRole } from './port.js';
 import type { Losses, QueueView, Survey } from './queue/queue-state.js';
 import type { OwnedTask } from './running/task-state.js';
 import type { WorkerTimings } from './timings.js';
@@ -97,6 +97,7 @@ export interface WorkerState {
   readonly gateUpdates: GateUpdates;
   readonly duplicates: DuplicateCheck;
   usageReports: UsageReport[];
+  readonly rescues: Set<Rescue>;
   readonly onDemand: OnDemandState;
   /** The problem that has recently kept tasks from starting on this node, or null if there is none. */
   nodeProblem: NodeProblem | null;
@@ -279,4 +280,12 @@ interface OnDemandState {
   /** The request stays in force until the first check after this time. */
   requestedUntilMs: MonoMs;
   isRequested: boolean;
+}
+
+/** An execution whose task has left this node, but whose files are still to be uploaded: see drain/rescue.ts. */
+export interface Rescue {
+  readonly execution: ExecutionId;
+  readonly bytes: number;
+  /** The deadline of the upload, or null before its start. */
+  untilMs: MonoMs | null;
 }

@@ -12,7 +12,7 @@
  *     keeping a lease        holding.ts, lease-writes.ts, next-lease.ts
  *     running a program      program.ts, saves.ts
  *     finishing a task       ending.ts, gates.ts, archive.ts
- *     draining the node      drain.ts, handoff.ts, receive.ts
+ *     draining the node      drain.ts, handoff.ts, receive.ts, rescue.ts
  *     informing peers        publish.ts, on-demand-request.ts, survey.ts
  */
 
@@ -22,9 +22,8 @@ import { success } from '../../result.js';
 import { randomInt } from '../../rng.js';
 import { CLOSING_MS } from '../../scaling/demand.js';
 import { after, type Context, type MonoMs, monoMs, NEVER } from '../../time.js';
-import { MAX_SIGNALED } from '../queue/reports/attempt-extras.js';
 import { beginDrain, reconcileDrain, requestReplan } from './drain/drain.js';
-import { cancelOffer, handleRunning } from './drain/handoff.js';
+import { handleRunning } from './drain/handoff.js';
 import {
   expireReservations,
   handleKeep,
@@ -33,6 +32,7 @@ import {
   handleTake,
   handleYours,
 } from './drain/receive.js';
+import { reconcileRescues } from './drain/rescue.js';
 import { MAX_STOP_MS } from './drain/stop-times.js';
 import type { PeerMessage, PeerView, WorkerEffect, WorkerEvent } from './port.js';
 import { reconcilePublish } from './publish.js';
@@ -47,15 +47,12 @@ import type { QueueView } from './queue/queue-state.js';
 import { reconcileSurvey } from './queue/survey.js';
 import { handleNodeDescribed } from './queue/suspects.js';
 import { respondToPeer } from './requests.js';
-import { handleOutputResult } from './running/ending.js';
 import { handleLeaseResponse, reconcileTask } from './running/holding.js';
 import { reconcileNodeProblem } from './running/node-problem.js';
-import { handleCarried, handleProgramEnded, handleProgramStarted } from './running/program.js';
-import { handleInherited, handleMarker, handleSaved, handleSaveFailed } from './running/saves.js';
-import { handleSaveBegun } from './running/unsaved.js';
 import { countUnwrittenReports, reconcileUsageReports } from './running/usage-reports.js';
 import type { WorkerOptions, WorkerState } from './state.js';
 import { emit, log, scheduleIfFuture } from './step.js';
+import { handleTaskEvent } from './task-events.js';
 import { WORKER_TIMINGS } from './timings.js';
 
 export type { WorkerOptions, WorkerState } from './state.js';
@@ -90,6 +87,7 @@ export function createWorker(options: WorkerOptions, { nowMs, wallMs, rng }: Con
     gateUpdates: emptyGateUpdates(nowMs),
     duplicates: emptyDuplicateCheck(nowMs),
     usageReports: [],
+    rescues: new Set(),
     onDemand: { policies: new Map(), nextCheckMs: nowMs, requestedUntilMs: monoMs(0), isRequested: false },
     nodeProblem: null,
     cachedData: options.cachedData ?? [],
@@ -163,6 +161,7 @@ export function stepWorker(state: WorkerState, event: WorkerEvent, ctx: Context)
   // A drain decides first which programs must stop, so that the tasks can act on that in the same step.
   reconcileDrain(state);
   for (const task of [...state.tasks.values()]) reconcileTask(state, task);
+  reconcileRescues(state);
   // Claims depend on the resources that the tasks above have freed, and on whether a node problem pauses them.
   reconcileNodeProblem(state);
   reconcileSelection(state);
@@ -182,7 +181,8 @@ export function stepWorker(state: WorkerState, event: WorkerEvent, ctx: Context)
 
 /** Counts the tasks that a drain must wait for. The node's controller treats them as in-flight requests. */
 export const countUnsettledTasks = (state: WorkerState): number =>
-  state.tasks.size + (state.drain === null ? 0 : countUnarchived(state) + countUnwrittenReports(state));
+  state.tasks.size +
+  (state.drain === null ? 0 : state.rescues.size + countUnarchived(state) + countUnwrittenReports(state));
 
 function beginStep(state: WorkerState, { nowMs, wallMs, rng }: Context): void {
   state.nowMs = nowMs;
@@ -259,64 +259,6 @@ function handleEvent(state: WorkerState, event: WorkerEvent): void {
  */
 const treatOversizedAsInvalid = (outcome: StoreOutcome): StoreOutcome =>
   !outcome.ok && outcome.error.code === 'TooLong' ? success({ body: '', etag: 'too long' }) : outcome;
-
-type TaskEvent = Extract<WorkerEvent, { readonly task: string }>;
-
-function handleTaskEvent(state: WorkerState, event: TaskEvent): void {
-  const task = state.tasks.get(event.task);
-  // A late event can belong to an execution that has left this node, even if the same task has come back since.
-  if (task === undefined || task.fencingToken !== event.fencingToken) return;
-  switch (event.type) {
-    case 'task-started':
-      handleProgramStarted(state, task, event);
-      return;
-    case 'task-carried':
-    case 'task-ended':
-      if (event.type === 'task-carried') handleCarried(state, task, event.copy);
-      else handleProgramEnded(state, task, event);
-      // A program that ended on its own leaves nothing to hand off.
-      if (task.stopReason === null) cancelOffer(state, task);
-      return;
-    case 'task-usage':
-      // A late sample must not replace the final usage, which came with the exit.
-      if (task.exit === null) task.usage = event.usage;
-      return;
-    case 'task-signaled':
-      task.signaled = event.names.join(', ').slice(0, MAX_SIGNALED);
-      return;
-    case 'output-saved':
-    case 'output-failed':
-      handleOutputResult(state, task, event);
-      return;
-    case 'files-kept':
-      task.keepUntilMs = 'over';
-      return;
-    // Below, an event that ends with `break` changes the inputs of the evacuation plan.
-    case 'task-not-notified':
-      if (task.notification !== null) task.notification = { ...task.notification, isDelivered: false };
-      break;
-    case 'checkpoint-inherited':
-      handleInherited(task, event.checkpoint);
-      return;
-    case 'task-marked':
-      handleMarker(state, task, event.progress);
-      break;
-    case 'save-begun':
-      handleSaveBegun(task, event.seq, event.files);
-      return;
-    case 'task-size':
-      task.saves.size = { bytes: event.bytes, changedBytes: event.changedBytes };
-      task.saves.changedSinceMs = event.changedBytes === 0 ? null : (task.saves.changedSinceMs ?? state.nowMs);
-      break;
-    case 'saved':
-      handleSaved(state, task, event);
-      break;
-    case 'save-failed':
-      handleSaveFailed(state, task, event.why, event.isBlocked);
-      break;
-  }
-  requestReplan(state);
-}
 
 function updatePeers(state: WorkerState, peers: readonly PeerView[]): void {
   const peerIds = new Set(peers.map(({ id }) => id));

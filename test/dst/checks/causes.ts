@@ -6,7 +6,7 @@ import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { MINUTE_MS } from '../../../core/units.js';
 import type { Issue } from '../../../tools/client/view/view.js';
 import { type Node, names } from '../world/node.js';
-import { restoredSteps } from '../world/program.js';
+import { behaviorOf, neverSaves, restoredSteps } from '../world/program.js';
 import type { Task } from '../world/tasks.js';
 import type { World } from '../world/world.js';
 import type { Cause, Situation } from './concern.js';
@@ -108,7 +108,7 @@ export function failedReplacements(situation: Situation, due: readonly Node[]): 
 export const immovableTasks = ({ machine }: Node): TaskSpec[] =>
   [...(machine?.bridge?.worker.state.tasks.values() ?? [])]
     .map(({ spec }) => spec)
-    .filter(({ checkpoint, suspend }) => checkpoint === null || suspend === true);
+    .filter((spec) => spec.checkpoint === null || spec.suspend === true || neverSaves(behaviorOf(spec)));
 
 /** How long the earlier executions of the task have run in vain. That is zero once its checkpoint in S3 holds any work. */
 function unsavedWorkMs({ s3 }: World, { lease, starts }: Task): number {

@@ -39,6 +39,10 @@ export interface Reaction {
   readonly afterwards: 'continues' | 'exits' | 'fails' | 'dies';
 }
 
+/** True for a program without saves and without a signal handler, whatever its task declares. */
+export const neverSaves = ({ markerMs, reaction }: Behavior): boolean =>
+  markerMs === 0 && reaction?.savesOn === 'nothing' && !reaction.ignores;
+
 export const commandOf = (b: Behavior): readonly string[] => ['model', JSON.stringify(b)];
 
 /** The command of a program that only computes for this time. */

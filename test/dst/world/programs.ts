@@ -1,13 +1,14 @@
 /** The programs of one machine and the work of their host, in virtual time: starts, checkpoints, uploads, and exits. */
 import { chance, randomInt } from '../../../core/rng.js';
 import { usesChunks } from '../../../core/tasks/chunks/feature.js';
+import { NOTHING_KEPT, writeKeptFiles } from '../../../core/tasks/queue/files/kept-files.js';
 import { keptKey } from '../../../core/tasks/queue/keys.js';
 import { type CheckpointRef, type TaskSpec, taskKey, type Usage } from '../../../core/tasks/queue/task.js';
 import type { WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
 import type { MonoMs } from '../../../core/time.js';
 import { Violation } from '../checks/violation.js';
 import { type Bookkeeping, chunks, wholeFiles } from './bookkeeping.js';
-import { type Behavior, behaviorOf, type Reaction, restoredSteps, STEP_MS, uploadOf } from './program.js';
+import { type Behavior, behaviorOf, neverSaves, type Reaction, restoredSteps, STEP_MS, uploadOf } from './program.js';
 import type { World } from './world.js';
 
 /** The machine that runs the programs. */
@@ -97,7 +98,7 @@ export class Programs {
   }
 
   /** Tries to upload the summary of the kept files until its deadline, which a later call can bring forward. */
-  keepFiles({ task, fencingToken, byMs }: Extract<WorkerEffect, { type: 'keep-files' }>): void {
+  keepFiles({ task, fencingToken, byMs, reason, checkpoint }: Extract<WorkerEffect, { type: 'keep-files' }>): void {
     const program = this.#program(task, fencingToken);
     if (program === null) return;
     if (program.endedSteps === null) throw new Violation('Safety', `the files of ${task} are kept while it runs`);
@@ -105,9 +106,13 @@ export class Programs {
     program.keepByMs = byMs;
     if (hasStarted) return;
     const { s3, setup, checks } = this.#host.world;
+    const { lease } = this.#host.world.tasks.all.get(program.spec.id) ?? {};
+    if (reason === 'interruption' && lease?.holder === this.#host.id)
+      throw new Violation('No harm', `${task} waits for the rescue of its files`);
+    const summary = writeKeptFiles({ ...NOTHING_KEPT, ...(checkpoint && { checkpoint }) });
     const upload = (): void =>
       this.#request(
-        () => s3.put(`${this.#host.id} keep`, keptKey(program.spec, fencingToken), '{}'),
+        () => s3.put(`${this.#host.id} keep`, keptKey(program.spec, fencingToken), summary),
         (answered) => {
           const hasTime = this.#host.nowMs() < (program.keepByMs ?? 0);
           const end = checks.leases.completed.get(task);
@@ -227,6 +232,8 @@ export class Programs {
     // The agent reports more often, but the worker stores at most one report per lease time.
     every(() => (queue.nowMs === program.startedMs ? FIRST_USAGE_MS : setup.leaseMs), reportUsage);
     if (spec.checkpoint === null) return;
+    if (!neverSaves(behavior))
+      this.#host.after(1_000, () => this.#host.deliver({ type: 'task-can-save', task, fencingToken }));
     const mark = (): unknown => program.savingSteps === null && this.#mark(program);
     if (behavior.markerMs > 0) every(() => behavior.markerMs, mark);
     const reportSize = (): void =>

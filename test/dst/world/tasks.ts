@@ -149,7 +149,9 @@ export class Tasks {
     const { wallMs } = this.#world.context();
     const specs = tasksFrom(lines, { wallMs, arrays, newId: unused, variable: unused, pack: unused });
     if (!specs.ok) throw new Error(specs.error);
-    return specs.value.map((spec) => withChunks(spec, this.#world.setup.hasChunks));
+    // The tasks with an output stand for those of `synkti run`, whose files a node rescues.
+    const marked = specs.value.map((spec) => ({ ...spec, ...(spec.output !== undefined && { runPlace: {} }) }));
+    return marked.map((spec) => withChunks(spec, this.#world.setup.hasChunks));
   }
 
   #reader(store: QueueStore) {

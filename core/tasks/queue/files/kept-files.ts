@@ -1,9 +1,10 @@
 /**
- * The files that a node keeps of a task without an output:
+ * The files that a node keeps of an execution without an output:
  *
  * - the checkpoint folder and the output folder of a task that has failed for good, or was canceled with `--keep-files`,
  *   as the program left them
  * - the other files of a task that is done, but has written nothing into its output folder
+ * - the results that an interrupted execution has written outside its checkpoint (at-risk.ts)
  *
  * Only users read these files. No execution ever starts from them, because they may be what broke the program. Each
  * file is an object under its path in the working folder. A summary follows them, and is no field of the lease, because
@@ -14,7 +15,7 @@ import type { Result } from '../../../result.js';
 import { type Field, optional, type ReadBy, type Readers } from '../../../spec/field.js';
 import { MIB, MINUTE_MS, SECOND_MS } from '../../../units.js';
 import { bytes, innerPath, readBounded } from '../fields.js';
-import type { TaskSpec } from '../task.js';
+import { checkpointRef, type TaskSpec } from '../task.js';
 import { type PathList, pathsText, readPathList } from './path-list.js';
 
 /** Nobody has asked for these files, so they must not cost much storage, or hold a node for long. */
@@ -53,9 +54,13 @@ const KEPT_FILES = {
   leftOut: (field) => field.list(0, 20).map(leftOut),
   /** The uploaded files that are known to hold credentials. */
   credentials: optional(readPathList),
+  /** The last save of a task that was canceled with `--keep-files`, if it is newer than the lease's. */
+  checkpoint: optional(checkpointRef),
 } satisfies Readers;
 
 export interface KeptFiles extends ReadBy<typeof KEPT_FILES> {}
+
+export const NOTHING_KEPT: KeptFiles = { files: 0, bytes: 0, emptyFolders: [], links: [], leftOut: [] };
 
 export const writeKeptFiles = (kept: KeptFiles): string => JSON.stringify({ format: FORMAT.keptFiles, ...kept });
 

@@ -34,3 +34,11 @@ export const outputPathOf = (spec: Pick<TaskSpec, 'output' | 'requires'>): strin
 
 /** The output folder of the tasks of Python's Executor. */
 export const CALL_OUTCOMES = '.synkti-outcomes';
+
+/** True for a task of `synkti run` or `synkti.submit`, which add these keys. The `run` of 0.7.0 adds only the second. */
+export const isProjectTask = (spec: Pick<TaskSpec, 'output'>): boolean =>
+  ('runPlace' in spec || 'runSettings' in spec) && spec.output !== CALL_OUTCOMES;
+
+/** True if the node watches for files that the checkpoint lacks: see at-risk.ts. */
+export const mayLeaveFiles = (spec: TaskSpec): boolean =>
+  isProjectTask(spec) && spec.suspend !== true && (checkpointPathOf(spec) ?? '.') !== '.';

@@ -4,19 +4,30 @@
  * node that another leaves idle, or end a task that another has protected.
  */
 import { MINUTE_MS } from '../../../units.js';
-import { committedWorkMs } from '../leases.js';
+import { PRIVATE_CHECKPOINT } from '../files/result-layers.js';
+import { isProjectTask } from '../files/task-folders.js';
+import { committedWorkMs, resumePoint } from '../leases.js';
 import type { Lease, TaskSpec } from '../task.js';
 
 /** A task that has lost this much work without ever saving any would lose it again, and so might never finish. */
 const LOST_WORK_MS = 10 * MINUTE_MS;
 
+/** With `suspend`, a move can cost the work, because an image is lost if the next node has other libraries. */
+const hasCheckpointFolder = ({ checkpoint, suspend }: TaskSpec): boolean => checkpoint !== null && suspend !== true;
+
 /**
- * True if the task would continue on another node with its work. With `suspend`, that is not certain, because an image
- * is lost if the next node has other libraries.
- * @param lease null before the task runs
+ * True if a running task would continue on another node with its work. A checkpoint folder does not show that: a node must
+ * have seen a save or a signal handler. A lease tells of those a little later, so other nodes err toward keeping the task.
+ * @param canSave whether this node has seen one
  */
-export function isMovable(spec: TaskSpec, lease: Lease | null): boolean {
-  if (spec.checkpoint === null || spec.suspend === true) return false;
-  const lostMs = lease?.attempts.reduce((sum, { redoneMs }) => sum + redoneMs, 0) ?? 0;
-  return lostMs < LOST_WORK_MS || committedWorkMs(lease, spec) > 0;
+export function isMovable(spec: TaskSpec, lease: Lease | null, canSave = false): boolean {
+  if (!hasCheckpointFolder(spec)) return false;
+  if (committedWorkMs(lease, spec) > 0 && resumePoint(lease, spec)?.bytes !== 0) return true;
+  const attempts = lease?.attempts ?? [];
+  const lostMs = attempts.reduce((sum, { redoneMs }) => sum + redoneMs, 0);
+  return lostMs < LOST_WORK_MS && (canSave || attempts.some((attempt) => attempt.canSave));
 }
+
+/** Predicts that for a waiting task. `run` adds its private folder at any mention of checkpoints, so that promises nothing. */
+export const willBeMovable = (spec: TaskSpec): boolean =>
+  hasCheckpointFolder(spec) && !(isProjectTask(spec) && spec.checkpoint?.folder === PRIVATE_CHECKPOINT);

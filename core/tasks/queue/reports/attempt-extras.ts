@@ -1,7 +1,8 @@
-/** The fields of an attempt that only inform users. No decision depends on them. */
+/** The fields of an attempt that a lease may lack (usage-report.ts). Each decision is safe without them. */
 import { type Field, optional, type ReadBy, type Readers } from '../../../spec/field.js';
 import type { WallMs } from '../../../time.js';
 import { wallTime } from '../fields.js';
+import { readFilesAtRisk } from '../files/at-risk.js';
 
 /** The maximum length of a lease's `saveProblem`. */
 export const MAX_SAVE_PROBLEM = 200;
@@ -76,14 +77,19 @@ export const ATTEMPT_EXTRAS = {
   checkpoints: optional((field): SavedCheckpoints => field.kept(CHECKPOINTS)),
   /** The names of the programs that got SIGUSR1. This is absent if none did, or if the node is older than 0.6. */
   signaled: optional((field) => field.text(/^[\s\S]{0,200}$/, `text of at most ${MAX_SIGNALED} characters`)),
+  /** True once the node has seen a save or a signal handler: see nodes/movable.ts. Nodes before 0.8 do not look. */
+  canSave: optional((field) => field.boolean(false)),
+  /** What the program has written outside its checkpoint. This is absent if the node has not looked. */
+  filesAtRisk: optional(readFilesAtRisk),
 } satisfies Readers;
 
 export interface AttemptExtras extends ReadBy<typeof ATTEMPT_EXTRAS> {}
 
 /** Returns only the extras that are set. */
-export const extrasOf = ({ usage, saveProblem, checkpoints, signaled }: AttemptExtras): AttemptExtras => ({
-  ...(usage && { usage }),
-  ...(saveProblem !== undefined && { saveProblem }),
-  ...(checkpoints && { checkpoints }),
-  ...(signaled !== undefined && { signaled }),
-});
+export const extrasOf = (attempt: AttemptExtras): AttemptExtras =>
+  Object.fromEntries(
+    Object.entries(attempt).filter(([name, value]) => Object.hasOwn(ATTEMPT_EXTRAS, name) && value !== undefined),
+  );
+
+export const withoutExtras = <T extends AttemptExtras>(attempt: T): T =>
+  Object.fromEntries(Object.entries(attempt).filter(([name]) => !Object.hasOwn(ATTEMPT_EXTRAS, name))) as T;

@@ -13,7 +13,7 @@ import { MIB } from '../../../units.js';
 import { BOUNDS, fencingToken, readBounded, taskId } from '../fields.js';
 import { LOGS } from '../keys.js';
 import { type Lease, type Run, type TaskSpec, taskKey } from '../task.js';
-import { ATTEMPT_EXTRAS, extrasOf } from './attempt-extras.js';
+import { ATTEMPT_EXTRAS, extrasOf, withoutExtras } from './attempt-extras.js';
 
 export const MAX_REPORTED = 500;
 
@@ -53,7 +53,7 @@ export function splitExtras(lease: Lease): { readonly lease: Lease; readonly exe
   const { id, run } = lease;
   const executions: ReportedExecution[] = [];
   const attempts = lease.attempts.map((whole) => {
-    const { usage: _usage, saveProblem: _problem, checkpoints: _checkpoints, signaled: _signaled, ...attempt } = whole;
+    const attempt = withoutExtras(whole);
     const extras = extrasOf(whole);
     if (Object.keys(extras).length > 0) executions.push({ id, run, fencingToken: attempt.fencingToken, ...extras });
     return attempt;

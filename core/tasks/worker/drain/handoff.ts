@@ -202,7 +202,7 @@ function saveFinalState(state: WorkerState, task: OwnedTask, drain: Drain): bool
 const isUploadPlanned = ({ evacuation }: OwnedTask): boolean =>
   evacuation?.kind === 'full' || evacuation?.kind === 'partial';
 
-const needsBandwidth = (task: OwnedTask): boolean =>
+export const needsBandwidth = (task: OwnedTask): boolean =>
   isUploadPlanned(task) && (isProgramActive(task) || task.saves.upload !== null || hasUnsavedState(task));
 
 function freeLease(state: WorkerState, task: OwnedTask, lease: Lease): void {

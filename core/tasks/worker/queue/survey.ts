@@ -153,7 +153,7 @@ function findPlace(
   const own = state.tasks.get(key);
   if (own !== undefined) {
     const node = state.options.identity.id;
-    return { node, isAlone: isAloneHere(own), isMovable: isMovable(own.spec, own.leaseState.lease) };
+    return { node, isAlone: isAloneHere(own), isMovable: isMovable(own.spec, own.leaseState.lease, own.canSave) };
   }
   const observed = queue.leases.get(key);
   if (observed === undefined) return 'waiting';

@@ -28,6 +28,7 @@ import { resumePoint } from '../../queue/leases.js';
 import type { Lease } from '../../queue/task.js';
 import { abortLeaseTransfer, handleLeaseTransferred, settleInterruptedTask } from '../drain/handoff.js';
 import { reconcileIncomingHandoff } from '../drain/receive.js';
+import { beginRescue } from '../drain/rescue.js';
 import { announceTask } from '../publish.js';
 import { archiveTask } from '../queue/archive.js';
 import { handleClaimLost, handleClaimWon, reconcileOpenCheck } from '../queue/claim.js';
@@ -36,7 +37,7 @@ import { recordObservedLease } from '../queue/observed.js';
 import type { WorkerState } from '../state.js';
 import { emit, executionId, log, scheduleIfFuture } from '../step.js';
 import { settleEndedTask } from './ending.js';
-import { keepFiles } from './keep-files.js';
+import { keepAfterCancel } from './keep-files.js';
 import { advanceLeaseWrite, beginLeaseWrite, hasValidLease, isHolder, retryLeaseWriteIfDue } from './lease-writes.js';
 import { changedLease, type LeaseChange, withOwnAttempt } from './next-lease.js';
 import { executionOutcome, isProgramActive, removeTask, startProgram, stopProgram } from './program.js';
@@ -141,7 +142,7 @@ function abandonTask(state: WorkerState, task: OwnedTask, lost: LostLease): void
   stopProgram(state, task, 'lease-lost', task.spec.stopTimeoutMs);
   if (isProgramActive(task)) return;
   const isAskedToKeep = lost.lease?.keepsFiles === true && lost.lease.fencingToken === task.fencingToken + 1;
-  if (isAskedToKeep && task.program !== 'none' && !keepFiles(state, task, 'cancel')) return;
+  if (isAskedToKeep && task.program !== 'none' && !keepAfterCancel(state, task)) return;
 
   archiveIfFinished(state, task, lost);
   if (lost.etag !== null) recordObservedLease(state, task.key, lost.etag, lost.lease ?? 'invalid');
@@ -255,5 +256,5 @@ function removeReleasedTask(state: WorkerState, task: OwnedTask, lease: Lease): 
     emit(state, { type: 'save-task-log', ...executionId(task), key: logKey(task.spec, task.fencingToken) });
   }
   if (lease.state === 'done') expectFollowUp(state, task.spec);
-  removeTask(state, task);
+  removeTask(state, task, !isTailKept && beginRescue(state, task));
 }

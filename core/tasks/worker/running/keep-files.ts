@@ -5,7 +5,7 @@ import { KEPT_SUMMARY_MS, MAX_KEEP_MS } from '../../queue/files/kept-files.js';
 import type { KeepReason } from '../port.js';
 import type { WorkerState } from '../state.js';
 import { emit, executionId, scheduleIfFuture } from '../step.js';
-import { uploadDeadlineMs } from './saves.js';
+import { isPastUploadDeadline, reconcileSaves, saveAfterExit, uploadDeadlineMs } from './saves.js';
 import type { OwnedTask } from './task-state.js';
 
 /** In a drain, the checkpoints of the other tasks need the network more than the remains of a failure do. */
@@ -21,9 +21,18 @@ export function keepFiles(state: WorkerState, task: OwnedTask, reason: KeepReaso
   const byMs = deadlineMs(state, reason);
   if (keepUntilMs === undefined || byMs < keepUntilMs) {
     task.keepUntilMs = byMs;
-    emit(state, { type: 'keep-files', ...executionId(task), reason, byMs });
+    const checkpoint = reason === 'cancel' ? task.saves.uncommitted : null;
+    emit(state, { type: 'keep-files', ...executionId(task), reason, byMs, ...(checkpoint && { checkpoint }) });
   }
   return !scheduleIfFuture(state, after(earliest(byMs, keepUntilMs ?? byMs), KEPT_SUMMARY_MS));
+}
+
+/** Saves the last marked state first. The node cannot commit it any longer, so the summary of the files names it. */
+export function keepAfterCancel(state: WorkerState, task: OwnedTask): boolean {
+  reconcileSaves(state, task);
+  const maySave = task.saves.markerMs !== null && task.keepUntilMs === undefined && !isPastUploadDeadline(state);
+  if (maySave && !saveAfterExit(state, task, after(state.nowMs, MAX_KEEP_MS))) return false;
+  return keepFiles(state, task, 'cancel');
 }
 
 function deadlineMs({ nowMs, drain }: WorkerState, reason: KeepReason): MonoMs {

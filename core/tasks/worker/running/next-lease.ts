@@ -119,7 +119,7 @@ export function changedLease(state: WorkerState, lease: Lease, change: LeaseChan
 /** The next holder clears the lease's `saveProblem`, so an attempt that loses work keeps its own. */
 function withOwnExtras(state: WorkerState, lease: Lease, end: AttemptEnd | null): readonly Attempt[] {
   const task = state.tasks.get(taskKey(lease));
-  const { checkpoints, fencingToken, saves, restartReason, signaled } = task ?? {};
+  const { checkpoints, fencingToken, saves, restartReason, signaled, canSave, atRisk } = task ?? {};
   // The last usage waits for the last checkpoint, so that one report can carry both (usage-reports.ts).
   const usage = end === null && saves?.upload?.isFinal === true ? undefined : task?.usage;
   const saveProblem = end !== null && end.redoneMs > 0 ? saves?.problem : null;
@@ -128,6 +128,8 @@ function withOwnExtras(state: WorkerState, lease: Lease, end: AttemptEnd | null)
     ...(checkpoints && { checkpoints }),
     ...(saveProblem && { saveProblem }),
     ...(signaled && { signaled }),
+    ...(canSave && { canSave }),
+    ...(atRisk && { filesAtRisk: atRisk.files }),
     ...(restartReason && { restartReason: restartReason.slice(0, MAX_RESTART_REASON) }),
   };
   return withAbandonedWork(lease.attempts, task).map((attempt) =>

@@ -53,11 +53,11 @@ export function stopProgram(state: WorkerState, task: OwnedTask, reason: StopRea
   emit(state, { type: 'stop-task', ...executionId(task), timeoutMs: graceMs, ...(suspends && { suspends }) });
 }
 
-/** Removes a task and its working folder from this node, which frees its resources for another claim. */
-export function removeTask(state: WorkerState, task: OwnedTask): void {
+/** Removes a task from this node, which frees its resources for another claim. Its folder stays only for a rescue. */
+export function removeTask(state: WorkerState, task: OwnedTask, isRescued = false): void {
   invariant(!isProgramActive(task), 'A task leaves the node only when its program is not running.');
   invariant(state.tasks.get(task.key) === task, 'A task leaves the node only once.');
-  if (task.program !== 'none') emit(state, { type: 'drop-task', ...executionId(task) });
+  if (task.program !== 'none' && !isRescued) emit(state, { type: 'drop-task', ...executionId(task) });
   state.tasks.delete(task.key);
   state.queue.needsSelection = true;
 }

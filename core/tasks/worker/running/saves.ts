@@ -108,6 +108,7 @@ export function handleMarker(state: WorkerState, task: OwnedTask, progress: numb
   saves.progress = progress ?? saves.progress;
   const { checkpoint } = task.spec;
   if (checkpoint === null) return;
+  task.canSave = true;
   saves.markerMs = state.nowMs;
   saves.isMarkerSaved = false;
   const spacingMs = Math.max(state.timings.minSaveIntervalMs, (checkpoint.intervalMs ?? 0) / 2);

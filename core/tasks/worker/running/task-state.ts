@@ -3,6 +3,7 @@
 import type { MonoMs } from '../../../time.js';
 import type { CopiedLease } from '../../continuation/carried.js';
 import type { ChangedFiles } from '../../queue/checkpoints/slow-save.js';
+import type { FilesAtRisk } from '../../queue/files/at-risk.js';
 import type { SavedCheckpoints } from '../../queue/reports/attempt-extras.js';
 import type { ResultFile } from '../../queue/reports/result-file.js';
 import type { CheckpointRef, Lease, OutputRef, TaskSpec, Usage } from '../../queue/task.js';
@@ -45,6 +46,10 @@ export interface OwnedTask {
   usage?: Usage;
   /** When this execution has saved checkpoints. It is absent until the first, and each write of the lease records it. */
   checkpoints?: SavedCheckpoints;
+  /** True once the program has saved, or has a signal handler. Each write of the lease records it. */
+  canSave?: true;
+  /** What the program has written outside its checkpoint folder. Each write of the lease records the names. */
+  atRisk?: { readonly files: FilesAtRisk; readonly bytes: number };
   /** Why the worker stopped the program or decided not to start it, or null if it has done neither. */
   stopReason: StopReason | null;
   /**

@@ -347,7 +347,7 @@ describe('the files that a task writes beside itself', () => {
     const spec = await submit({ ...line, setup: SETUP }, [work], FILES);
     const execution = start(spec);
     await execution.log();
-    executions.at(-1)?.keepFiles(reason, nowMs() + 120_000);
+    executions.at(-1)?.keepFiles({ reason: reason, byMs: nowMs() + 120_000 });
     await execution.next('files-kept');
     const prefix = keptPrefix(spec, 1);
     expect(bucket.keys(prefix).sort()).toEqual(paths.map((path) => `${prefix}${path}`));

@@ -63,6 +63,7 @@ describe('a worker', () => {
     const scene = sceneWith({ b: { cpus: 16 }, c: { cpus: 32, checkpoint: null } });
     const survey = () => summarizeWorker(scene.bench.state).survey?.demand;
     expect(survey()).toBeUndefined();
+    scene.send({ type: 'task-can-save', ...scene.execution });
     const lease = { ...scene.lease, id: 'c', holder: 'i-2' };
     scene.s3.put('i-2', leaseKey(lease), JSON.stringify(lease));
     scene.send({ type: 'peers', peers: [{ ...peer, freeMemoryMiB: 0 }] });

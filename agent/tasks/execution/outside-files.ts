@@ -1,0 +1,56 @@
+/** What a process of `synkti run` writes outside its working folder: into `../`, and into its home folder. */
+import { mkdir, readdir, symlink } from 'node:fs/promises';
+import { join } from 'node:path';
+import { pathsText } from '../../../core/tasks/queue/files/path-list.js';
+import { isProjectTask } from '../../../core/tasks/queue/files/task-folders.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { type Skips, scanFolder } from '../files/scan.js';
+import type { ExecutionFolders, TaskFolders } from './execution-folders.js';
+
+/** tools/client/run/node/start.sh chooses these folders as HOME, without and with `suspend`. */
+const homeIn = ({ markerFolder }: Pick<TaskFolders, 'markerFolder'>): string => join(markerFolder, 'home');
+const SUSPENDED_HOME = 'var-tmp/home';
+
+/** The names that the agent itself uses beside the working folder. */
+const OWN_ENTRY = /^(work(\..*)?|workloads|marker|data\/\d+|inputs\.json|task\.log.*|snapshots|download)$/;
+
+/** Programs keep their caches in hidden folders, and on macOS in `Library`. */
+const isCache: Skips = (rawPath) => rawPath.startsWith('.') || rawPath === 'Library';
+
+/**
+ * On the user's machine, tasks would share the agent's home folder, where nobody could tell whose files are whose. This
+ * gives a task its own, as on a real node, and returns the variable. Links keep the caches and what a setup has left.
+ */
+export async function provideHome(folders: TaskFolders, visible: TaskFolders): Promise<{ readonly HOME?: string }> {
+  const shared = process.env.HOME;
+  if (shared === undefined) return {};
+  await mkdir(homeIn(folders));
+  for (const name of ['.cache', ...(process.platform === 'darwin' ? ['Library'] : [])]) {
+    await mkdir(join(shared, name), { recursive: true }).catch(() => {});
+  }
+  for (const name of await readdir(shared).catch(() => []))
+    await symlink(join(shared, name), join(homeIn(folders), name));
+  return { HOME: homeIn(visible) };
+}
+
+/** Returns the notes for the user. A process with its own user cannot write into `../`, and fails there instead. */
+export async function discardedOutside(spec: TaskSpec, folders: ExecutionFolders): Promise<string[]> {
+  if (!isProjectTask(spec) || spec.work.kind !== 'process') return [];
+  const describe = async (folder: string, shown: string, skips: Skips): Promise<string | null> => {
+    const scanned = await scanFolder(folder, folders.home, { followsLinks: false, skips });
+    if (!scanned.ok) return scanned.error.isTransient ? null : `all files in "${shown}"`;
+    const paths = [...scanned.value.files.keys()].map((path) => `${shown}${path}`);
+    return paths.length === 0 ? null : pathsText({ files: paths.length, paths });
+  };
+  const isSuspended = spec.suspend === true;
+  const beside = isSuspended
+    ? null
+    : await describe(folders.home, '../', (path) => OWN_ENTRY.test(path) || isCache(path));
+  const inHome = await describe(isSuspended ? join(folders.home, SUSPENDED_HOME) : homeIn(folders), '~/', isCache);
+  return [
+    beside &&
+      `Discarded what the task wrote outside the folder that was sent: ${beside}. To keep such files, send the parent folder, as "--project .." does.`,
+    inHome &&
+      `Discarded what the task wrote into its home directory: ${inHome}. To keep such files, write them into the working directory.`,
+  ].filter((text) => text !== null);
+}

@@ -1,0 +1,104 @@
+/** Watches the files and the signal handlers of a program that has a checkpoint folder: see core/tasks/written-files.ts. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { listAtRisk } from '../../../core/tasks/queue/files/at-risk.js';
+import { checkpointPathOf, mayLeaveFiles } from '../../../core/tasks/queue/files/task-folders.js';
+import { taskKey } from '../../../core/tasks/queue/task.js';
+import { type Look, type WrittenFile, WrittenFiles } from '../../../core/tasks/written-files.js';
+import { messageOf } from '../../../core/text/error-message.js';
+import { SECOND_MS } from '../../../core/units.js';
+import { serialQueue } from '../../base/serial-queue.js';
+import { readMarker } from '../checkpoint/marker.js';
+import { NS_PER_MS, totalBytes } from '../files/file-info.js';
+import type { Program } from '../program/program.js';
+import type { ExecutionContext } from './execution-options.js';
+
+export interface SaveWatchOptions
+  extends Pick<ExecutionContext, 'spec' | 'fencingToken' | 'restore' | 'note' | 'onEvent'> {
+  readonly program: Pick<Program, 'hasHandler'>;
+  readonly markerPath: string;
+  readonly listWritten: () => Promise<readonly WrittenFile[]>;
+}
+
+const MIN_PAUSE_MS = SECOND_MS;
+const MAX_PAUSE_MS = 10 * SECOND_MS;
+/** Scanning a large folder is slow, so the pause after a look lasts at least this multiple of its duration. */
+const MIN_PAUSE_FACTOR = 50;
+/** A checkpoint or a handoff waits at most this long for the names. A slower look reaches a later write of the lease. */
+const MAX_DELAY_MS = 200;
+
+export class SaveWatch {
+  readonly #options: SaveWatchOptions;
+  readonly #startedMs = Date.now();
+  readonly #written: WrittenFiles;
+  readonly #enqueue = serialQueue();
+  #timer: NodeJS.Timeout;
+  #program: Look['program'] = 'running';
+  #canSave = false;
+
+  constructor(options: SaveWatchOptions) {
+    this.#options = options;
+    this.#written = new WrittenFiles(options.spec, this.#startedMs, (options.restore?.bytes ?? 0) > 0);
+    this.#timer = setTimeout(() => void this.#poll(), MIN_PAUSE_MS);
+  }
+
+  /** Looks now, so that the lease which commits a checkpoint also names the files that it lacks. */
+  async beforeCommit(): Promise<void> {
+    if (this.#program !== 'running' || !mayLeaveFiles(this.#options.spec)) return;
+    await Promise.race([this.#look(), sleep(MAX_DELAY_MS)]);
+  }
+
+  async close(program: 'stopped' | 'ended'): Promise<void> {
+    this.#program = program;
+    clearTimeout(this.#timer);
+    if (this.#hasNotes) await Promise.race([this.#look(), ...(program === 'stopped' ? [sleep(MAX_DELAY_MS)] : [])]);
+  }
+
+  get #hasNotes(): boolean {
+    const { spec } = this.#options;
+    return mayLeaveFiles(spec) || checkpointPathOf(spec) === '.';
+  }
+
+  async #poll(): Promise<void> {
+    const { spec, program } = this.#options;
+    const startMs = performance.now();
+    const by = spec.checkpoint?.notify.by;
+    if (!this.#canSave && (by === 'http' || program.hasHandler(by === 'signal'))) this.#reportCanSave();
+    await this.#look();
+    if (this.#program !== 'running' || (this.#canSave && !this.#hasNotes)) return;
+    const usualMs = Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, (Date.now() - this.#startedMs) / 10));
+    const pauseMs = Math.max(usualMs, (performance.now() - startMs) * MIN_PAUSE_FACTOR);
+    this.#timer = setTimeout(() => void this.#poll(), pauseMs);
+  }
+
+  #reportCanSave(): void {
+    const { spec, fencingToken, onEvent } = this.#options;
+    this.#canSave = true;
+    onEvent({ type: 'task-can-save', task: taskKey(spec), fencingToken });
+  }
+
+  /** It never rejects. */
+  #look(): Promise<void> {
+    const { spec, fencingToken, markerPath, listWritten, note, onEvent } = this.#options;
+    const [program, nowMs] = [this.#program, Date.now()];
+    return this.#enqueue(async () => {
+      const files = await listWritten();
+      const marker = await readMarker(markerPath).catch(() => null);
+      const markedMs = marker && Number(marker.changedNs / NS_PER_MS);
+      const { hasSaved, atRisk, notes } = this.#written.observe({
+        files,
+        markedMs,
+        nowMs,
+        program,
+      });
+      if (hasSaved && !this.#canSave) this.#reportCanSave();
+      for (const text of notes) note(text);
+      if (!mayLeaveFiles(spec)) return;
+      const named = listAtRisk(atRisk.map(({ path }) => path));
+      onEvent({ type: 'files-at-risk', task: taskKey(spec), fencingToken, files: named, bytes: totalBytes(atRisk) });
+    }).catch((error) => {
+      // A running program can delete a folder during the scan, so only the last look is sure to succeed.
+      if (program !== 'ended' || !mayLeaveFiles(spec)) return;
+      note(`The node cannot tell which files an interruption would lose: ${messageOf(error)}.`);
+    });
+  }
+}

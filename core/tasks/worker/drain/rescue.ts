@@ -1,0 +1,48 @@
+/**
+ * Uploads the results that an interrupted program has written outside its checkpoint (queue/files/at-risk.ts). A rescue
+ * begins when the lease is released, so it delays neither the checkpoint nor the next execution. Only the node waits for it.
+ */
+import { after, earliest } from '../../../time.js';
+import { KEPT_SUMMARY_MS, MAX_KEEP_MS } from '../../queue/files/kept-files.js';
+import { mayLeaveFiles, unsavedOutputOf } from '../../queue/files/task-folders.js';
+import type { ExecutionId } from '../port.js';
+import { uploadDeadlineMs } from '../running/saves.js';
+import type { OwnedTask } from '../running/task-state.js';
+import type { Drain, Rescue, WorkerState } from '../state.js';
+import { emit, executionId, scheduleIfFuture } from '../step.js';
+import { needsBandwidth } from './handoff.js';
+
+/** A larger rescue waits for the checkpoints of the node's other tasks. */
+const SMALL_BYTES = 50_000_000;
+
+/** Returns false if there is nothing to rescue. Without a checkpoint of this execution, the next one repeats all its work. */
+export function beginRescue(state: WorkerState, task: OwnedTask): boolean {
+  const { spec, checkpoints, atRisk } = task;
+  const isDue = state.drain !== null && checkpoints !== undefined && mayLeaveFiles(spec);
+  if (!isDue || unsavedOutputOf(spec) === undefined) return false;
+  state.rescues.add({ execution: executionId(task), bytes: atRisk?.bytes ?? 0, untilMs: null });
+  return true;
+}
+
+export function reconcileRescues(state: WorkerState): void {
+  if (state.drain !== null) for (const rescue of state.rescues) advance(state, rescue, state.drain);
+}
+
+function advance(state: WorkerState, rescue: Rescue, drain: Drain): void {
+  const byMs = earliest(after(state.nowMs, MAX_KEEP_MS), uploadDeadlineMs(drain));
+  const mustYield = rescue.bytes > SMALL_BYTES && [...state.tasks.values()].some(needsBandwidth);
+  if (rescue.untilMs === null && mustYield && scheduleIfFuture(state, byMs)) return;
+  if (rescue.untilMs === null || byMs < rescue.untilMs) {
+    rescue.untilMs = byMs;
+    emit(state, { type: 'keep-files', ...rescue.execution, reason: 'interruption', byMs });
+  }
+  if (!scheduleIfFuture(state, after(rescue.untilMs, KEPT_SUMMARY_MS))) endRescue(state, rescue.execution);
+}
+
+export function endRescue(state: WorkerState, { task, fencingToken }: ExecutionId): void {
+  for (const rescue of state.rescues) {
+    if (rescue.execution.task !== task || rescue.execution.fencingToken !== fencingToken) continue;
+    state.rescues.delete(rescue);
+    emit(state, { type: 'drop-task', task, fencingToken });
+  }
+}

@@ -1,0 +1,76 @@
+/** Applies what the host reports about one execution. */
+import { MAX_SIGNALED } from '../queue/reports/attempt-extras.js';
+import { requestReplan } from './drain/drain.js';
+import { cancelOffer } from './drain/handoff.js';
+import { endRescue } from './drain/rescue.js';
+import type { WorkerEvent } from './port.js';
+import { handleOutputResult } from './running/ending.js';
+import { handleCarried, handleProgramEnded, handleProgramStarted } from './running/program.js';
+import { handleInherited, handleMarker, handleSaved, handleSaveFailed } from './running/saves.js';
+import { handleSaveBegun } from './running/unsaved.js';
+import type { WorkerState } from './state.js';
+
+type TaskEvent = Extract<WorkerEvent, { readonly task: string }>;
+
+export function handleTaskEvent(state: WorkerState, event: TaskEvent): void {
+  if (event.type === 'files-kept') endRescue(state, event);
+  const task = state.tasks.get(event.task);
+  // A late event can belong to an execution that has left this node, even if the same task has come back since.
+  if (task === undefined || task.fencingToken !== event.fencingToken) return;
+  switch (event.type) {
+    case 'task-started':
+      handleProgramStarted(state, task, event);
+      return;
+    case 'task-carried':
+    case 'task-ended':
+      if (event.type === 'task-carried') handleCarried(state, task, event.copy);
+      else handleProgramEnded(state, task, event);
+      // A program that ended on its own leaves nothing to hand off.
+      if (task.stopReason === null) cancelOffer(state, task);
+      return;
+    case 'task-usage':
+      // A late sample must not replace the final usage, which came with the exit.
+      if (task.exit === null) task.usage = event.usage;
+      return;
+    case 'task-signaled':
+      task.signaled = event.names.join(', ').slice(0, MAX_SIGNALED);
+      return;
+    case 'task-can-save':
+      task.canSave = true;
+      return;
+    case 'files-at-risk':
+      task.atRisk = { files: event.files, bytes: event.bytes };
+      return;
+    case 'output-saved':
+    case 'output-failed':
+      handleOutputResult(state, task, event);
+      return;
+    case 'files-kept':
+      task.keepUntilMs = 'over';
+      return;
+    // Below, an event that ends with `break` changes the inputs of the evacuation plan.
+    case 'task-not-notified':
+      if (task.notification !== null) task.notification = { ...task.notification, isDelivered: false };
+      break;
+    case 'checkpoint-inherited':
+      handleInherited(task, event.checkpoint);
+      return;
+    case 'task-marked':
+      handleMarker(state, task, event.progress);
+      break;
+    case 'save-begun':
+      handleSaveBegun(task, event.seq, event.files);
+      return;
+    case 'task-size':
+      task.saves.size = { bytes: event.bytes, changedBytes: event.changedBytes };
+      task.saves.changedSinceMs = event.changedBytes === 0 ? null : (task.saves.changedSinceMs ?? state.nowMs);
+      break;
+    case 'saved':
+      handleSaved(state, task, event);
+      break;
+    case 'save-failed':
+      handleSaveFailed(state, task, event.why, event.isBlocked);
+      break;
+  }
+  requestReplan(state);
+}
