@@ -364,7 +364,11 @@ async function playScenario(session: Session, stack: StackRun, tasks: TaskRun | 
     display.note(`${why}: ${countText(player.left, 'action')} skipped`);
   }
   player.stop();
+  // The verdict on a command does not depend on how its cluster recovers. A long log arrives just after the end.
+  const isOfCommand = settings.sameResult?.command !== undefined;
+  if (isOfCommand && tasks?.over === false) return;
   await until(() => tasks?.settled !== false, ARCHIVE_MS, signal);
+  if (isOfCommand) return;
   const isSettled = (): boolean => !player.isInterrupting && settled(look, stack);
   const hasSettled = await until(isSettled, timings.noticeMs + timings.healMs + extraMs(stack, timings), signal);
   await until(() => false, CALM_MS, signal);

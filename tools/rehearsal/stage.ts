@@ -33,6 +33,7 @@ export async function openCloud(
   onEvent: (event: EmulatorEvent) => void,
 ): Promise<AwsEmulator> {
   const { location, timings, engine, boot } = settings;
+  const command = settings.sameResult?.command;
   try {
     const cloud = await startEmulator({
       seed: settings.seed,
@@ -52,6 +53,7 @@ export async function openCloud(
         ...NODE_MACHINE,
         environment: (place) => ({
           ...NODE_MACHINE.environment(place),
+          ...(command && { ...command.variables, SYNKTI_CACHE_DIR: join(command.folder, 'cache') }),
           ...(settings.mountPoints === undefined ? {} : { SYNKTI_MOUNT_POINTS: settings.mountPoints }),
           ...(engine === undefined ? {} : { SYNKTI_DOCKER_SOCKET: engine.socket }),
         }),

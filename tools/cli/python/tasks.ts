@@ -6,21 +6,23 @@ import { inParallel } from '../../../aws/parallel.js';
 import { pick } from '../../../aws/tasks/ids.js';
 import { resultIn } from '../../../aws/tasks/result.js';
 import { roomOf, tasksOf } from '../../../aws/tasks/room.js';
-import { isStuck, type TaskView } from '../../../aws/tasks/view.js';
+import { isFinal, isStuck, type TaskView } from '../../../aws/tasks/view.js';
 import { several } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { planRun, type RunPlan, type RunRequest } from '../../client/run/plan.js';
 import { otherPythonNotes } from '../../client/run/python-version.js';
 import { costOf } from '../../client/tasks/cost.js';
 import { failureCause } from '../../client/tasks/failure.js';
-import { type GetOptions, getFiles } from '../../client/tasks/get.js';
+import type { GetOptions } from '../../client/tasks/get.js';
 import { type Executed, execInTask } from '../../client/tasks/inspection/exec.js';
 import { getLiveFiles, type LiveOptions } from '../../client/tasks/inspection/live-files.js';
 import { type InspectedQueue, openInspection } from '../../client/tasks/inspection/target.js';
+import { leftBehindNote } from '../../client/tasks/left-behind.js';
 import { localDataNotes } from '../../client/tasks/local-data.js';
 import { readLog } from '../../client/tasks/logs.js';
 import { cancelNamed } from '../../client/tasks/named-tasks.js';
 import { readOnlyNotes } from '../../client/tasks/read-only-data.js';
+import { getWithRescued } from '../../client/tasks/rescued-files.js';
 import { readResultText } from '../../client/tasks/results.js';
 import type { Submission } from '../../client/tasks/submission.js';
 import { type Accepted, checkAndSubmit, checkTasks, submitTasks } from '../../client/tasks/submit.js';
@@ -30,6 +32,7 @@ import { differencesText } from '../tasks/continued.js';
 import { endText } from '../tasks/follow.js';
 import { byIndex } from '../tasks/list.js';
 import { uploadedText } from '../tasks/submit.js';
+import { firstNotes } from '../tasks/wait.js';
 import type { Context } from './places.js';
 
 interface Named {
@@ -64,6 +67,10 @@ export const TASK_METHODS = {
   async states(context: Context, { id, waits }: Named & { readonly waits: boolean }): Promise<readonly TaskState[]> {
     const { tasks, nowMs } = await find(context, id);
     if (waits) context.note((await context.whyWaiting(tasks, nowMs)) ?? '');
+    if (tasks.every((task) => isFinal(task.state) || isStuck(task))) {
+      if (waits) context.note((await firstNotes(context.store, tasks).catch(() => '')).replace(/^synkti: /gm, ''));
+      context.note(await leftBehindNote(context.store, tasks));
+    }
     return tasks.map((task) => stateOf(context, task));
   },
 
@@ -94,7 +101,9 @@ export const TASK_METHODS = {
     const { session, signal } = context;
     const options = { ...(await context.queue()), client: await session.client('s3'), signal, onProgress: () => {} };
     const waiting = { leaseMs: tasksOf(context.cluster.spec).leaseMs, onWait: context.note };
-    const { missing, hiddenNote } = await getFiles({ ...options, ...wanted, waiting, name: id });
+    const { got, rescued } = await getWithRescued({ ...options, ...wanted, waiting, name: id });
+    const { missing, hiddenNote } = got;
+    context.note(rescued.text);
     if (hiddenNote !== null) context.note(hiddenNote);
     if (missing.length === 0) return;
     throw new Error(
@@ -189,9 +198,9 @@ export async function plan({ session, cluster, note, target, queue }: Context, r
 }
 
 /** Submits all tasks or none. @throws UserError, AwsFailure */
-export async function put({ session, cluster, signal }: Context, submission: Submission): Promise<Accepted> {
+export async function put({ session, cluster, signal, note }: Context, submission: Submission): Promise<Accepted> {
   const { accepted, end } = await checkAndSubmit(
-    () => checkTasks(session, { cluster: cluster.name }, submission, { signal }),
+    () => checkTasks(session, { cluster: cluster.name }, submission, { signal, onWait: note }),
     (checked) => submitTasks(checked, { signal }),
   );
   if (end.type === 'put') return accepted;

@@ -67,6 +67,11 @@ export function register(program: Command): void {
         const command = shellWord(`${flags[name]} ${text}`);
         throw new UserError(`Unexpected "${text}". Put the whole command in quotes: ${optionOf(name)} ${command}`);
       }
+      if (flags.sameResult === true) {
+        throw new UserError(
+          `Unexpected "${text}". To rehearse a program, run:\n  synkti run --rehearse ${other.map(shellWord).join(' ')}`,
+        );
+      }
       throw new UserError(`Unexpected "${text}". To rehearse it, run: synkti rehearse --workload "${text}"`);
     }
     process.exitCode = await rehearse(flags);

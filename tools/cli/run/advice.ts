@@ -6,10 +6,12 @@ import { withNpx, wrapAroundCommands } from '../../client/cluster/suggestions.js
 import { asFlags, type Changes } from '../../client/run/correction.js';
 import { diagnose } from '../../client/run/diagnosis/diagnose.js';
 import { foresee } from '../../client/run/diagnosis/foresight.js';
+import { droppedArguments } from '../../client/run/dropped-arguments.js';
 import type { RunPlan } from '../../client/run/plan.js';
 import { asWritten } from '../../client/run/program.js';
 import type { Inherited } from '../../client/run/settings.js';
 import { adviceAfterFailure, findVersions } from '../../client/tasks/continue/advice.js';
+import { commandOf } from '../../client/tasks/run-layout.js';
 import { changesText } from '../../client/tasks/submission.js';
 import type { Accepted } from '../../client/tasks/submit.js';
 import { flagWords, type TaskFlags } from '../../client/tasks/task-flags.js';
@@ -82,4 +84,12 @@ export async function forecastText(typed: Typed, plan: RunPlan): Promise<string>
   const { cause, changes } = await foresee({ ...plan, env: process.env }, { cause: '', changes: {} });
   if (cause === '' || changes === null) return '';
   return `${wrap(`${cause} If so, use this command:`, 80).join('\n')}\n${correctedCommand(typed, changes)}\n`;
+}
+
+/** A new command replaces the whole old one, so the saved work would go on with the program's defaults. */
+export function droppedText({ oldCommand = [], fields }: Inherited, { task }: RunPlan): string {
+  const dropped = droppedArguments(oldCommand, commandOf(task));
+  if (dropped.length === 0) return '';
+  const advice = 'If the program needs them, repeat them, and cancel a task that lacks them.';
+  return `Warning: this command drops arguments that ${fields.continue} had:\n  ${dropped.map(shellWord).join(' ')}\n${advice}\n`;
 }

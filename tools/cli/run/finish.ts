@@ -8,8 +8,10 @@ import { unchangedText } from '../../../core/tasks/queue/files/unchanged-files.j
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { countText, several, showBytes, wrap } from '../../../core/text/format.js';
 import { LocalClusterEnded } from '../../client/local/ended.js';
-import { downloadResults, type Results } from '../../client/run/results.js';
+import { downloadResults, newFolder, type Results } from '../../client/run/results.js';
 import { failureCause } from '../../client/tasks/failure.js';
+import { leftBehindNote } from '../../client/tasks/left-behind.js';
+import { getRescued } from '../../client/tasks/rescued-files.js';
 import type { Accepted } from '../../client/tasks/submit.js';
 import { RESULTS_FOLDER } from '../../client/tasks/workdir-files.js';
 import type { CommandSession } from '../session.js';
@@ -67,10 +69,16 @@ export async function finish(session: CommandSession, accepted: Accepted, spec: 
       }),
   );
   if (results === null) return STOPPED;
-  writeError(carriedLines(tasks) + resumedNote(task, tasks));
+  writeError(carriedLines(tasks) + continuedNote(task, tasks));
   for (const one of results) writeError(resultsText(session, one, accepted));
   if (results.length === 0 && tasks.some(({ state }) => state === 'done'))
     writeError('There are no files to download.\n');
+  const rescued = await stoppable((signal) =>
+    getRescued({ ...accepted, name: id, force: false, signal, onProgress: progress.update }, tasks, () =>
+      newFolder(`${id}_rescued`),
+    ),
+  ).finally(progress.clear);
+  writeError(rescued.text + session.suggest(await leftBehindNote(store, tasks, rescued.download === undefined)));
   if (task.each !== undefined)
     writeError(
       session.suggest(
@@ -85,7 +93,7 @@ export async function finish(session: CommandSession, accepted: Accepted, spec: 
       files,
       bytes,
     }));
-    const more = { downloads, ...continuedJson(accepted.comparisons) };
+    const more = { downloads, rescued: rescued.download, ...continuedJson(accepted.comparisons) };
     await writeTasksJson(store, { cluster, tasks, deleted, ...more });
   }
   // A shell reports a signal in this way.
@@ -139,12 +147,11 @@ function canceledNote(views: readonly TaskView[]): string {
 }
 
 /** A program that skips its finished steps does not write their files again. */
-function resumedNote(task: TaskSpec, views: readonly TaskView[]): string {
+function continuedNote(task: TaskSpec, views: readonly TaskView[]): string {
   const folder = checkpointPathOf(task);
   if (folder === undefined || task.suspend === true || unsavedOutputOf(task) === undefined) return '';
   const resumed = views.filter(
-    ({ lease, carriedFrom }) =>
-      carriedFrom === undefined && ((lease?.attempts.length ?? 0) > 1 || (task.continues?.sources.length ?? 0) > 0),
+    ({ carriedFrom }) => carriedFrom === undefined && (task.continues?.sources.length ?? 0) > 0,
   );
   if (resumed.length === 0) return '';
   const text = `Note: ${several(

@@ -1,11 +1,8 @@
 /** `synkti run`: submits the current folder, waits, and downloads the results. */
 import type { Command } from 'commander';
 import { roomOf } from '../../../aws/tasks/room.js';
-import { wrap } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type Cluster, openCluster } from '../../client/cluster/open.js';
-import { Correctable } from '../../client/run/correction.js';
-import { planRun, type RunPlan } from '../../client/run/plan.js';
 import { projectRoot } from '../../client/run/project.js';
 import { otherPythonNotes, refuseExcludedPython } from '../../client/run/python-version.js';
 import { prepareResults } from '../../client/run/results.js';
@@ -13,17 +10,20 @@ import { type Inherited, readInherited, type Settings, withSettings } from '../.
 import type { Submission } from '../../client/tasks/submission.js';
 import { checkTasks } from '../../client/tasks/submit.js';
 import { ALL_OPTIONS, lineOfFlags, type TaskFlags } from '../../client/tasks/task-flags.js';
-import { addClusterOptions, type ClusterFlags } from '../flags.js';
+import { addClusterOptions, type ClusterFlags, collect } from '../flags.js';
 import { type CommandSession, withSession } from '../session.js';
+import { continuedJson, differencesText } from '../tasks/continued.js';
 import { addTaskOptions, startWithExamples } from '../tasks/options.js';
-import { send, writeNotes } from '../tasks/submit.js';
+import { send, writeLine } from '../tasks/submit.js';
 import { writeError, writeOut } from '../terminal.js';
-import { commandWith, failureText, forecastText, refusalText } from './advice.js';
+import { commandWith, droppedText, failureText, forecastText } from './advice.js';
+import { note, planCommand, writePlan } from './describe.js';
 import { finish } from './finish.js';
-import { hasInput } from './input.js';
 
 const EXAMPLES = `  # On this machine, without an AWS account.
   synkti run --local train.py --lr 0.1
+  # Check that the results are the same after an interruption.
+  synkti run --rehearse --checkpoint . train.py
   # In AWS, with a GPU, a folder of data, and a token.
   synkti run --gpus L4:1 --data ./data --secret API_TOKEN train.py
   # One task for each value of LR.
@@ -37,7 +37,8 @@ const NOTES = `
 The packages come from the first of these: the script's inline metadata,
 uv.lock, poetry.lock, environment.yml, requirements.txt, pyproject.toml.
 Exit codes: that of the program; 1 the task ended without one; 2 invalid
-arguments; 130 stopped waiting (Ctrl-C).`;
+arguments; 130 stopped waiting (Ctrl-C). With --rehearse, 0 means that the
+results match.`;
 
 /** The help of the flags whose defaults differ from those of `submit`. */
 const HELP = {
@@ -63,7 +64,17 @@ export function register(program: Command): void {
     .usage('[options] <program> [its arguments...]')
     .argument('[program...]', "A .py, .ipynb, or .R file, or any command. All later words are the program's.")
     .passThroughOptions()
-    .option('--dry-run', 'Show the choices, and submit nothing.');
+    .option('--dry-run', 'Show the choices, and submit nothing.')
+    .option(
+      '--rehearse',
+      'Run the command several times on this machine, interrupt it, and check that its results stay the same.',
+    )
+    .option(
+      '--exclude <pattern>',
+      "With --rehearse: do not compare these files, such as '*.log', or this field, such as 'result.json#eta' (repeatable).",
+      collect,
+    )
+    .option('--task-limit <time>', 'With --rehearse: longest time for each run (default: 15m for the first).');
   // `run` always waits, but it takes each flag of `submit`.
   command.addOption(command.createOption('--wait').hideHelp());
   startWithExamples(addClusterOptions(addTaskOptions(command, HELP, ALL_OPTIONS)), EXAMPLES)
@@ -73,6 +84,15 @@ export function register(program: Command): void {
         throw new UserError('Name a program, for example: synkti run train.py');
       }
       projectRoot(String(flags.workdir ?? '.'));
+      if (flags.rehearse === true) {
+        // The emulator loads slowly, so other runs do not load it.
+        process.exitCode = await (await import('./rehearse.js')).rehearse(words, flags);
+        return;
+      }
+      if (flags.exclude !== undefined)
+        throw new UserError('--exclude needs --rehearse. To keep files from being sent, list them in .synktiignore.');
+      if (flags.taskLimit !== undefined)
+        throw new UserError('--task-limit needs --rehearse. To limit a task, use --time-limit.');
       const named = { command: words, fields: lineOfFlags(flags, true) };
       process.exitCode = await withSession(flags, (session) => run(session, named, flags), { submits: true });
     });
@@ -86,33 +106,34 @@ async function run(session: CommandSession, named: Settings, flags: RunFlags): P
     flags.continue === undefined ? { ...named, kept: [] } : await readInherited(await queue(), flags.continue, named);
   const folder = String(settings.fields.workdir ?? '.');
   const root = projectRoot(folder);
-  const note = (text: string): void => writeError(`${wrap(`Note: ${text}`, 80).join('\n')}\n`);
   // This comes first, because it also explains a program that is missing here.
   if ((settings.oldRoot ?? root) !== root) {
     note(`the folder has changed. ${flags.continue} came from ${settings.oldRoot}, but this command sends ${root}.`);
   }
-  const request = { ...settings, folder, queue, isFlags: true, reportsLostFiles: true };
   const typed = { ...settings, flags };
-  const plan = await planRun(request, await roomOf(session, cluster.spec)).catch((error) => {
-    if (!(error instanceof Correctable)) throw error;
-    throw new UserError(refusalText(typed, error.correction.cause, error.correction.changes));
-  });
+  const plan = await planCommand(typed, { ...settings, folder, queue }, await roomOf(session, cluster.spec));
   if (plan.requiredPython !== undefined) await refuseExcludedPython(cluster, plan.requiredPython);
   const submission: Submission = {
     ...plan.submission,
     tasks: [withSettings(plan.task, settings.fields, root)],
     commandWith: (changes) => commandWith(typed, changes),
   };
-  writeError(choicesText(cluster, plan, settings.kept));
-  writeNotes(submission, process.argv.slice(0, process.argv.length - named.command.length));
+  writePlan(plan, placeText(cluster), named.command, settings.kept);
   for (const text of otherPythonNotes(cluster, plan.expectedPython)) note(text);
-  if (hasInput())
-    note("the program does not get this command's standard input. To pass data, save it as a file in this folder.");
+  writeError(droppedText(settings, plan));
   writeError(await forecastText(typed, plan).catch(() => ''));
   const access = { ...flags, cluster: cluster.name };
   if (flags.dryRun === true) {
-    await checkTasks(session, access, submission);
-    const result = { format: 1, cluster: cluster.name, ...plan.choices, kept: settings.kept };
+    const { continued, comparisons } = await checkTasks(session, access, submission, { onWait: writeLine });
+    continued?.forEach(writeLine);
+    writeError(differencesText(comparisons, true));
+    const result = {
+      format: 1,
+      cluster: cluster.name,
+      ...plan.choices,
+      kept: settings.kept,
+      ...continuedJson(comparisons),
+    };
     if (session.json) writeOut(`${JSON.stringify(result, null, 2)}\n`);
     writeError('This was a dry run, so nothing was submitted.\n');
     return 0;
@@ -126,18 +147,7 @@ async function run(session: CommandSession, named: Settings, flags: RunFlags): P
   return code;
 }
 
-function choicesText({ name, session }: Cluster, { choices, project }: RunPlan, kept: readonly string[]): string {
-  const place = session.endpoint === null ? `in AWS, ${session.region}` : `at ${session.endpoint}`;
-  const rows = {
-    Program: choices.program,
-    ...(project.directory !== '.' && { Project: `${project.root}, in its folder ${project.directory}` }),
-    'Runs on': session.local ? 'this machine' : `cluster ${name} ${place}`,
-    Packages: choices.packages,
-    Resources: choices.resources,
-    Interruption: choices.interruption,
-    ...(kept.length > 0 && { 'As before': kept.join(', ') }),
-  };
-  return `${Object.entries(rows)
-    .flatMap(([label, text]) => wrap(text, 80, label.padEnd(14)))
-    .join('\n')}\n`;
+function placeText({ name, session }: Cluster): string {
+  if (session.local) return 'this machine';
+  return `cluster ${name} ${session.endpoint === null ? `in AWS, ${session.region}` : `at ${session.endpoint}`}`;
 }

@@ -7,11 +7,14 @@ import { START } from '../../client/tasks/run-layout.js';
 /** The tasks of a file mostly have the same differences, which are printed once. */
 const MAX_BLOCKS = 5;
 
-export function differencesText(comparisons: readonly Comparison[] = []): string {
+export function differencesText(comparisons: readonly Comparison[] = [], isWhole = false): string {
   const blocks = new Map<string, string[]>();
   for (const { name, differences } of comparisons) {
     // The notes on an array name its members already.
-    const lines = differenceLines(differences.filter(({ kind }) => kind !== 'member'));
+    const lines = differenceLines(
+      differences.filter(({ kind }) => kind !== 'member'),
+      isWhole,
+    );
     const block = lines
       .map((line) => line.replaceAll(`bash ${START} `, '').replaceAll(`sh ${START} `, ''))
       .flatMap((line) => wrap(line, 76).map((part, at) => `${at === 0 ? '  ' : '    '}${part}\n`))

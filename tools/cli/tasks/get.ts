@@ -9,8 +9,9 @@ import { columns, countText, several, showBytes } from '../../../core/text/forma
 import { printable } from '../../../core/text/printable.js';
 import { defaultFiles } from '../../client/run/default-files.js';
 import { hideDownload } from '../../client/tasks/download-rules.js';
-import { type GetOptions, type Got, getFiles, subfolderOf } from '../../client/tasks/get.js';
+import { type GetOptions, type Got, subfolderOf } from '../../client/tasks/get.js';
 import { sampleKept } from '../../client/tasks/kept-files.js';
+import { getWithRescued } from '../../client/tasks/rescued-files.js';
 import { type CommandSession, printResult } from '../session.js';
 import { stoppable } from '../signals.js';
 import { writeError } from '../terminal.js';
@@ -43,17 +44,18 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
   const progress = startProgress(`Downloading ${name}`);
   const waiting = { leaseMs: tasksOf(place.spec).leaseMs, onWait: (text: string) => writeError(`${text}\n`) };
   const options = { ...place, client, name, folder, what, waiting, force: flags.force === true } as const;
-  const got = await stoppable((signal) =>
-    getFiles({ ...options, signal, onProgress: progress.update }).catch((error: unknown) => {
+  const both = await stoppable((signal) =>
+    getWithRescued({ ...options, signal, onProgress: progress.update }).catch((error: unknown) => {
       if (signal.aborted) return null;
       throw error;
     }),
   ).finally(progress.clear);
-  if (got === null) {
+  if (both === null) {
     writeError(`synkti: Canceled.${what === 'checkpoint' ? '' : ' The same command downloads the missing files.'}\n`);
     return 130;
   }
-  if (staysHere) hideFromSubmissions(folder);
+  const { got, rescued } = both;
+  if (staysHere && got.tasks.length > 0) hideFromSubmissions(folder);
   if (got.hiddenNote !== null) writeError(`${got.hiddenNote}\n`);
   const { files, bytes, unchanged, unchangedOutput, missing, kept, exposures } = got;
   const tasks = got.tasks.map(({ id, run, values, carriedFrom }) => ({ id, run, values, carriedFrom }));
@@ -63,7 +65,7 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
   const lists = { ...(what === 'kept files' && { leftOut }), ...(credentials.length > 0 && { credentials }) };
   printResult(
     session,
-    { ...result, ...lists },
+    { ...result, ...lists, rescued: rescued.download },
     () => gotText(got, what, folder) + valuesTable(got, name, folder, session),
   );
   const isOneOfMany = got.tasks.some(({ array }) => array === name);
@@ -71,6 +73,7 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
   const others = what === 'output' ? await sampleKept(place.store, got.tasks) : [];
   writeError(
     carriedLines(got.tasks) +
+      rescued.text +
       leftOutNote(kept, isOneOfMany) +
       keptAdvice(others, isOneOfMany, session.suggest) +
       credentialsNote(exposures, place.store.bucket, session.suggest),
@@ -105,6 +108,7 @@ function gotText(
   what: GetOptions['what'],
   folder: string,
 ): string {
+  if (tasks.length === 0) return '';
   const whose =
     tasks.length === 1 ? `${what} of ${tasks[0]?.id}` : `${what.replace(/s?$/, 's')} of ${tasks.length} tasks`;
   if (files === 0) return `The ${whose} contained no files.\n`;

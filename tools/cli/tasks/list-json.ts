@@ -6,6 +6,7 @@ import { endedMs, nodeOf, type TaskView } from '../../../aws/tasks/view.js';
 import { visible } from '../../../core/text/printable.js';
 import { MIB } from '../../../core/units.js';
 import { failureCause } from '../../client/tasks/failure.js';
+import { leftBehindBy } from '../../client/tasks/left-behind.js';
 import { type TaskWithResult, withResults } from '../../client/tasks/results.js';
 import { writeWhole } from '../terminal.js';
 
@@ -55,6 +56,7 @@ const listJson = (task: TaskWithResult, bucket: string): object => ({
   node: nodeOf(task),
   endedMs: endedMs(task),
   array: task.array,
+  leftBehind: leftBehindBy(task.lease, task.spec) ?? undefined,
   cause: failureCause(task.lease),
   outputUri: outputUriOf(bucket, task.lease),
   unchangedOutput: task.lease?.output?.unchanged ?? null,

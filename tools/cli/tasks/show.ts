@@ -20,6 +20,7 @@ import { wrapAroundCommands } from '../../client/cluster/suggestions.js';
 import { type Cost, dollarText } from '../../client/tasks/cost.js';
 import { failureCause } from '../../client/tasks/failure.js';
 import { type Kept, keptCommand, runName } from '../../client/tasks/kept-files.js';
+import { leftBehindBy, leftBehindText, rescueCommand } from '../../client/tasks/left-behind.js';
 import type { NoticeWarning } from '../../client/tasks/notice-warning.js';
 import { readableLog } from '../../client/tasks/readable-log.js';
 import { fieldText, resultFields } from '../../client/tasks/results.js';
@@ -85,7 +86,7 @@ export function showText(
     facts.push(['Fix', 'Submit it again with --disk, or a larger one.']);
   // A printed result is in the last lines of the log.
   if (lease?.resultFile !== undefined && options.result) facts.push(...resultFacts(options.result));
-  facts.push(...outputFacts(task, spec, bucket), ...keptFacts(options.kept));
+  facts.push(...outputFacts(task, spec, bucket), ...keptFacts(options.kept), ...leftBehindFacts(task, spec));
   const progress = lease?.progress ?? lease?.checkpoint?.progress ?? null;
   if (progress !== null && task.state !== 'done') facts.push(['Progress', showPercent(progress)]);
   const checkpoint = resumePoint(lease, { resume: spec?.resume ?? null });
@@ -222,6 +223,13 @@ function outputFacts({ id, run, state, lease }: TaskView, spec: TaskSpec | null,
   if (spec?.output === undefined) return [];
   if (isOutputLost(spec.output, lease)) return [['Output', `none: ${OUTPUT_LOST}`]];
   return [['Output', isFinal(state) ? 'none, because the task is not done' : `${spec.output}, when the task is done`]];
+}
+
+function leftBehindFacts(task: TaskView, spec: TaskSpec | null): Fact[] {
+  const left = leftBehindBy(task.lease, spec);
+  if (left === null) return [];
+  const rescue: Fact[] = left.mayBeRescued ? [['', `To download what was rescued: ${rescueCommand(task)}`]] : [];
+  return [['Warning', leftBehindText(left), 'literal'], ...rescue];
 }
 
 const keptFacts = (kept: Kept | undefined): Fact[] =>

@@ -12,7 +12,10 @@ import { shellWord } from '../../../core/text/split-command.js';
 import { LOCAL_BUCKET } from '../../client/local/place.js';
 import type { Exposure } from '../../client/tasks/get.js';
 import { type Kept, keptCommand, mayHaveKeptFiles, runName } from '../../client/tasks/kept-files.js';
+import { leftBehindNote } from '../../client/tasks/left-behind.js';
 import { terminalWidth } from '../table.js';
+import { writeError } from '../terminal.js';
+import type { Place } from './place.js';
 
 type Suggest = (text: string) => string;
 
@@ -22,6 +25,10 @@ export const keptJson = (kept: Kept | undefined): object | null =>
   kept === undefined ? null : { files: kept.files, bytes: kept.bytes, leftOut: kept.leftOut };
 
 const paragraph = (text: string): string => `${wrap(printable(text), Math.min(terminalWidth(), 100)).join('\n')}\n`;
+
+export async function warnOfLeftFiles({ store, session }: Place, tasks: readonly TaskView[]): Promise<void> {
+  writeError(session.suggest(await leftBehindNote(store, tasks)));
+}
 
 /** Names what the first task with such entries lacks. @param isOneOfMany whether the text has to name its task */
 export function leftOutNote(kept: readonly Kept[], isOneOfMany: boolean): string {

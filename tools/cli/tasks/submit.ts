@@ -153,6 +153,8 @@ function submitWithProgress(
   }, words);
 }
 
+export const writeLine = (text: string): void => writeError(`${wrap(text, 80).join('\n')}\n`);
+
 /** Checks and submits the tasks, and prints the notes on them. @returns null after Ctrl-C */
 export async function send(
   session: CommandSession,
@@ -162,7 +164,7 @@ export async function send(
 ): Promise<Accepted | null> {
   const { onRead, ...progress } = dataProgress(submission);
   const { accepted, end } = await checkAndSubmit(
-    () => checkTasks(session, flags, submission, { onRead }).finally(progress.clear),
+    () => checkTasks(session, flags, submission, { onRead, onWait: writeLine }).finally(progress.clear),
     (checked) => submitWithProgress(session, checked, progress),
   );
   const { cluster: name, tasks, existing } = accepted;
@@ -174,7 +176,7 @@ export async function send(
     );
   for (const note of await readOnlyNotes(session, name, submission))
     writeError(`${wrap(`Note: ${note}`, 80).join('\n')}\n`);
-  for (const note of accepted.continued ?? []) writeError(`${wrap(note, 80).join('\n')}\n`);
+  accepted.continued?.forEach(writeLine);
   const { comparisons = [] } = accepted;
   writeError(differencesText(comparisons) + session.suggest(outdatedText(comparisons)));
   writeError(deletionNote(tasks, isFile) + memoryNote(accepted.tight));

@@ -1,6 +1,7 @@
 import { type Command, Option } from 'commander';
 import { specOf } from '../../../aws/tasks/end.js';
 import { ExactJson } from '../../../aws/tasks/exact-json.js';
+import { withKeptSave } from '../../../aws/tasks/kept.js';
 import type { QueueReader, Snapshot } from '../../../aws/tasks/reader.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { suggestion } from '../../../core/text/nearest.js';
@@ -12,6 +13,7 @@ import { readNextStep } from '../../client/tasks/continue/newer-notes.js';
 import { withContinuedObstacles } from '../../client/tasks/continue/newer-work.js';
 import { costOf } from '../../client/tasks/cost.js';
 import { sampleKept } from '../../client/tasks/kept-files.js';
+import { leftBehindBy } from '../../client/tasks/left-behind.js';
 import { missingModuleAdvice } from '../../client/tasks/missing-module.js';
 import { type FindOptions, findTasks } from '../../client/tasks/named-tasks.js';
 import { readNotes } from '../../client/tasks/notes.js';
@@ -41,7 +43,7 @@ import type { Place } from './place.js';
 import { type RetryFlags, readMemory, retry } from './retry.js';
 import { showJson, showText } from './show.js';
 import { arrayJson, arrayText } from './show-array.js';
-import { credentialsNote, exposuresIn, keptAdvice, keptJson, withoutDeleted } from './stored-files.js';
+import { credentialsNote, exposuresIn, keptAdvice, keptJson, warnOfLeftFiles, withoutDeleted } from './stored-files.js';
 import { reportWaits } from './wait-reasons.js';
 
 const IGNORE_UNKNOWN = ['--ignore-unknown', 'Report IDs that do not exist, and continue with the others.'] as const;
@@ -93,7 +95,7 @@ export function register(program: Command): void {
       .command('cancel')
       .description('Cancel tasks, including running ones.')
       .argument('<id...>')
-      .option('--keep-files', 'Keep their output and checkpoint folders, for tasks get --kept.')
+      .option('--keep-files', 'Keep their files for tasks get --kept, and their last marked save for --continue.')
       .option(...IGNORE_UNKNOWN),
   ).action(act((place, ids, flags) => cancel(place, ids, { ...finding(flags), keepFiles: flags.keepFiles })));
   addClusterOptions(
@@ -241,11 +243,8 @@ async function list(place: Place, ids: readonly string[], flags: Flags): Promise
   const tasks = named === null ? inOrder(all) : inIndexOrder(named.tasks);
   const states = readStates(flags.state);
   const shown = tasks.filter(({ state }) => states === null || states.has(state));
-  if (session.json) {
-    await writeTasksJson(store, { cluster, nowMs, tasks: shown, unknown: named?.unknown });
-    return 0;
-  }
-  if (named === null || tasks.length > 0) {
+  if (session.json) await writeTasksJson(store, { cluster, nowMs, tasks: shown, unknown: named?.unknown });
+  else if (named === null || tasks.length > 0) {
     const [listed, listsAll, unfoldsSweeps] = [{ tasks, nowMs }, flags.all === true, named !== null];
     const results = await readResultRows(store, tasksWithLines(listed, shown, listsAll, unfoldsSweeps));
     // A pipe has no width unless COLUMNS sets one, so that a program that reads the table gets all of its columns.
@@ -253,7 +252,8 @@ async function list(place: Place, ids: readonly string[], flags: Flags): Promise
     const options = { unfoldsSweeps, results, ...(hasWidth && { width: terminalWidth() }) };
     write(session.suggest(listText(cluster, listed, shown, listsAll, session.colors, options)));
   }
-  write(unknownText(named?.unknown ?? []));
+  if (!session.json) write(unknownText(named?.unknown ?? []));
+  await warnOfLeftFiles(place, shown);
   return 0;
 }
 
@@ -270,7 +270,7 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
     store,
     id === null ? [first] : snapshot.tasks.filter(({ array }) => array === id),
   );
-  const task = runs.find(({ key }) => key === first.key) ?? first;
+  const task = await withKeptSave(store, runs.find(({ key }) => key === first.key) ?? first);
   const attempts = runs.flatMap(({ lease }) => lease?.attempts ?? []);
   const spec = await specOf(store, task);
   const [cost, waiting] = await Promise.all([
@@ -289,6 +289,7 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
     if (session.json) writeJson({ ...arrayJson(array), credentials, continuedBy });
     else
       write(arrayText(array, session.colors, options) + asParagraph(keptAdvice(kept, true, session.suggest) + warning));
+    await warnOfLeftFiles(place, picked);
     return 0;
   }
   const lastSave = await readLastSave(store, task, spec);
@@ -308,6 +309,7 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
       noticeWarning,
       notes,
       keptFiles: keptJson(kept[0]),
+      leftBehind: leftBehindBy(task.lease, spec),
       credentials,
       continuedBy,
     });
@@ -339,6 +341,7 @@ async function followTasks(place: Place, ids: readonly string[], flags: Flags): 
   if (session.json) await writeTasksJson(store, { cluster, tasks, deleted });
   const notDone = notDoneText({ deleted, tasks: await withContinuedObstacles(place, tasks) });
   writeError(carriedLines(tasks) + session.suggest(notDone));
+  await warnOfLeftFiles(place, tasks);
   return notDone === '' ? 0 : 1;
 }
 
@@ -367,6 +370,7 @@ async function logs(place: Place, ids: readonly string[], flags: Flags): Promise
     const options = { ...output, suggest: session.suggest, fencingToken: readExecution(flags) };
     await (flags.setup === true ? writeSetupLog(store, tasks, options) : writeLog(store, task, options));
     await lines?.end();
+    await warnOfLeftFiles(place, tasks);
     return 0;
   }
   const end = await stoppable(async (signal) => {
@@ -382,5 +386,6 @@ async function logs(place: Place, ids: readonly string[], flags: Flags): Promise
     return 1;
   }
   writeError(session.suggest(endText(end)));
+  await warnOfLeftFiles(place, [end]);
   return end.state === 'done' ? 0 : 1;
 }

@@ -86,7 +86,7 @@ const showsLog = ({ json }: CommandSession, { tasks, arrays }: Accepted): boolea
   !json && tasks.length <= 1 && arrays.size === 0;
 
 /** Returns the notes of the first task that has any, and says where those of the others are. */
-async function firstNotes(store: QueueStore, tasks: readonly TaskView[]): Promise<string> {
+export async function firstNotes(store: QueueStore, tasks: readonly TaskView[]): Promise<string> {
   const stored = new Set(await selectWithNotes(store, tasks));
   // Nodes of 0.5.0 have this note in the log.
   const inLog = ({ state, lease }: TaskView): string[] =>

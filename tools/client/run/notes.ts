@@ -35,14 +35,26 @@ const CHECKPOINT_MODULE =
   /\bsynkti\.checkpoint\b|\bfrom\s+synkti\s+import\s+(\([^)]{0,500}|.{0,200})\bcheckpoint\b|\bimport\s+synkti\s+as\s+(\w+)\b[\s\S]*\b\2\.checkpoint\b/;
 const ASKS_GIT = /\bgit\W{1,4}(rev-parse|describe)\b|^dvc |^\s*(import|from) (git|pygit2|mlflow|sacred|dvc|dvclive)\b/m;
 
-/** True if the command, its script, or a module of the project that it imports seems to read the repository. */
-export function asksGit(project: Project, command: readonly string[], script: string | undefined): boolean {
+/** True if the command, its script, or a module of the project that it imports has a match. */
+function programHas(
+  pattern: RegExp,
+  project: Project,
+  command: readonly string[],
+  script: string | undefined,
+): boolean {
   const named = [script ?? [], command.map((word) => project.fromRoot(word === 'make' ? 'Makefile' : word))]
     .flat()
     .filter((path) => project.has(path) && /(\.(py|ipynb|sh)|Makefile)$/.test(path));
   const files = new Set([...named, ...followImports(project, named).files]);
-  return ASKS_GIT.test(command.join(' ')) || [...files].some((path) => ASKS_GIT.test(codeOf(project, path)));
+  return pattern.test(command.join(' ')) || [...files].some((path) => pattern.test(codeOf(project, path)));
 }
+
+export const asksGit = (project: Project, command: readonly string[], script: string | undefined): boolean =>
+  programHas(ASKS_GIT, project, command, script);
+
+/** Unlike `usesCheckpoints`, this ignores the project's other programs. */
+export const namesCheckpoints = (project: Project, command: readonly string[], script: string | undefined): boolean =>
+  programHas(new RegExp(`SYNKTI_CHECKPOINT_DIR|${CHECKPOINT_MODULE.source}`), project, command, script);
 
 export function commandNotes(planned: Planned): string[] {
   const { project, command, script, task } = planned;
@@ -165,7 +177,7 @@ export function usesCheckpoints(project: Project, texts: readonly string[], vari
 
 /** `run train.py --local` would run in AWS. A flag that the code knows is most likely meant for it. */
 function lateFlagNotes(project: Project, command: readonly string[], script: string | undefined): string[] {
-  const ours = ['--local', '--dry-run', '--cluster', ...ALL_FLAGS.map(([usage]) => usage.split(' ')[0])];
+  const ours = ['--local', '--dry-run', '--rehearse', '--cluster', ...ALL_FLAGS.map(([usage]) => usage.split(' ')[0])];
   const late = command
     .map((word) => word.replace(/=.*/s, ''))
     .filter((word) => ours.includes(word) && project.findInCode(new RegExp(`${word}\\b`)) === undefined);

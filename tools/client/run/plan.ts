@@ -17,7 +17,7 @@ import type { TaskQueue } from '../tasks/named-tasks.js';
 import { CHOICES, OWN_FOLDER, PRIVATE_CHECKPOINT, START } from '../tasks/run-layout.js';
 import { type RunOptions, readRunOptions } from '../tasks/run-options.js';
 import { projectSubmission, type Submission, type Submitter } from '../tasks/submission.js';
-import { commandNotes, usesCheckpoints } from './notes.js';
+import { commandNotes, namesCheckpoints, usesCheckpoints } from './notes.js';
 import { type Table, tableAt, textsAt } from './own-package.js';
 import { type Packages, planPackages, type Wanted } from './packages.js';
 import { asWritten, readProgram } from './program.js';
@@ -61,6 +61,8 @@ export interface RunPlan {
   readonly data: readonly string[];
   /** The script imports modules that the task will probably lack. */
   readonly lacksModules: boolean;
+  /** False if the task has no checkpoints, or has a folder only because another file of the project mentions one. */
+  readonly expectsSaves: boolean;
   readonly requiredPython: string | undefined;
   readonly expectedPython: Packages['expectedPython'];
   /** What was chosen, in a few words each. */
@@ -143,6 +145,9 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
   // The note on a virtual environment advises a setup, which is of use only to a task without one.
   const unnamed = { emptyFolders: [], ...(task.workdir?.setup !== undefined && { environments: [] }) };
   const folders = parsed.folders.map((one) => (isImage ? one : { ...one, ...unnamed }));
+  const expectsSaves =
+    task.checkpoint !== null &&
+    (given.checkpoint != null || task.suspend === true || namesCheckpoints(project, command, script));
   return {
     submission: { ...parsed, tasks: [task], notes, folders },
     task,
@@ -150,13 +155,14 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
     wanted,
     data,
     lacksModules: (packages.unlisted ?? []).length > 0,
+    expectsSaves,
     requiredPython: packages.python,
     expectedPython: packages.expectedPython,
     choices: {
       program: [...textsAt(given, 'image'), ...asWritten(command)].map(shellWord).join(' '),
       packages: packages.text,
       resources: `${resourcesText(task)}${isLowered ? ' (no node holds more)' : ''}; ${retries} after a failure`,
-      interruption: interruptionText(task),
+      interruption: interruptionText(task, expectsSaves),
     },
   };
 }
@@ -241,9 +247,10 @@ function privateCheckpoint(project: Project, command: readonly string[], { check
   return usesCheckpoints(project, command, 'SYNKTI_CHECKPOINT_DIR') ? PRIVATE_CHECKPOINT : undefined;
 }
 
-function interruptionText(task: TaskSpec): string {
+function interruptionText(task: TaskSpec, expectsSaves: boolean): string {
   if (task.suspend === true) return 'the program continues from its memory';
   const folder = checkpointPathOf(task);
   if (folder === undefined) return 'the program would start over, because it has no checkpoint';
+  if (!expectsSaves) return `the program would start over, unless it saves into ${folder}/`;
   return `the same command runs again, and must resume from ${folder === '.' ? 'the files that it wrote' : `${folder}/`}`;
 }

@@ -29,6 +29,10 @@ export interface ExpectedPython {
 export function otherPythonNotes({ session, spec }: Cluster, expected: ExpectedPython | undefined): string[] {
   const actual =
     session.local?.python?.version ?? spec.workloads.find(({ kind }) => kind === 'tasks')?.environment[PYTHON];
+  return pythonNotes(actual, expected);
+}
+
+export function pythonNotes(actual: string | undefined, expected: ExpectedPython | undefined): string[] {
   if (expected === undefined || expected.version === actual) return [];
   const { origin, version, option } = expected;
   return [

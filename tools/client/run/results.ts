@@ -30,7 +30,7 @@ export function prepareResults(): void {
 }
 
 /** An ID can come again, in another cluster or after its record has expired. */
-function newFolder(name: string): string {
+export function newFolder(name: string): string {
   prepareResults();
   for (let count = 1; ; count++) {
     const folder = join(RESULTS_FOLDER, count === 1 ? name : `${name}_${count}`);

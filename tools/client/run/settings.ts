@@ -56,6 +56,8 @@ export interface Inherited extends Settings {
   readonly kept: readonly string[];
   /** The folder that the old task was sent from. */
   readonly oldRoot?: string | undefined;
+  /** The command of the old task, if the user has named another one. */
+  readonly oldCommand?: readonly string[];
 }
 
 /** @throws UserError */
@@ -104,7 +106,13 @@ export function inherit(old: TaskSpec, isArray: boolean, named: Settings): Inher
   const words = named.command.length === 0 ? commandOf(old) : named.command;
   // A single member is no sweep any longer, so no node would put its values into the arguments.
   const names = isArray ? [] : Object.keys(without(old.each ?? {}, Object.keys(tableAt(given, 'each'))));
-  return { command: withValues(words, names, tableAt(fields, 'env')), fields, kept, oldRoot };
+  return {
+    command: withValues(words, names, tableAt(fields, 'env')),
+    fields,
+    kept,
+    oldRoot,
+    ...(named.command.length > 0 && { oldCommand: commandOf(old) }),
+  };
 }
 
 const flagText = ([usage]: TaskFlag, value: unknown): string =>

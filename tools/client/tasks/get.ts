@@ -3,6 +3,7 @@
 import { AwsFailure } from '../../../aws/explain.js';
 import { inParallel } from '../../../aws/parallel.js';
 import { specOf } from '../../../aws/tasks/end.js';
+import { withKeptSave } from '../../../aws/tasks/kept.js';
 import { isOutputLost, OUTPUT_LOST } from '../../../aws/tasks/output.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
@@ -16,7 +17,16 @@ import { keepsCheckpoints } from '../../../core/tasks/queue/leases.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type Downloaded, type DownloadOptions, FolderDownload } from './download.js';
 import { hideReplaced, revealDownload } from './download-rules.js';
-import { awaitKept, type Kept, keptCommand, mayHaveKeptFiles, readKept, runName, sampleKept } from './kept-files.js';
+import {
+  awaitKept,
+  type Kept,
+  keptCommand,
+  mayHaveKeptFiles,
+  readKept,
+  runName,
+  sampleKept,
+  type Waiting,
+} from './kept-files.js';
 import { findTasks } from './named-tasks.js';
 import {
   asSubfolders,
@@ -37,7 +47,7 @@ export interface GetOptions extends Omit<DownloadOptions, 'bucket' | 'isAtomic'>
   readonly name: string;
   readonly what: 'output' | 'checkpoint' | 'kept files';
   /** With this, the download waits for the files of a task that has just been canceled. */
-  readonly waiting?: { readonly leaseMs: number; onWait(text: string): void };
+  readonly waiting?: Waiting;
 }
 
 /** Files of credentials in a folder of the bucket. */
@@ -70,10 +80,13 @@ export interface Got extends Downloaded {
   readonly missing: readonly { readonly id: string; readonly why: string }[];
 }
 
+/** No task has files of the wanted kind. */
+export class NoFiles extends UserError {}
+
 /** A task that runs deletes old checkpoints. Each new attempt downloads only the files that have changed. */
 const MAX_ATTEMPTS = 5;
 
-/** @throws UserError if no task has such files, AwsFailure, and errors of the SDK */
+/** @throws NoFiles, other UserErrors, AwsFailure, and errors of the SDK */
 export async function getFiles(options: GetOptions): Promise<Got> {
   const { store, name, what, folder, force } = options;
   const download = new FolderDownload({ ...options, bucket: store.bucket, isAtomic: what === 'checkpoint' });
@@ -111,7 +124,7 @@ async function findFiles(
 ): Promise<Omit<Got, keyof Downloaded | 'hiddenNote'> & { remote: RemoteFolder; values: ValuesByFolder }> {
   const { name, what, store, signal, waiting } = options;
   const { tasks: picked, snapshot } = await findTasks(options, [name]);
-  if (what === 'kept files' && waiting !== undefined) {
+  if (what !== 'output' && waiting !== undefined) {
     await inParallel(picked, (task) => awaitKept(store, task, { ...waiting, signal, nowMs: snapshot.nowMs }));
   }
   const isArray = !picked.some(({ id, key }) => name === id || name === key);
@@ -129,7 +142,7 @@ async function findFiles(
     const none = isArray ? `No task of the array "${name}" has ${article}${what}. ` : '';
     const hasKept = isArray && what === 'output' && (await sampleKept(store, picked)).some(({ files }) => files > 0);
     const orAll = hasKept ? `\nTo download the files that all its tasks left: synkti tasks get ${name} --kept` : '';
-    throw new UserError(`${none}${missing[0]?.why}${orAll}`);
+    throw new NoFiles(`${none}${missing[0]?.why}${orAll}`);
   }
   const byIndex = new Map(found.map(({ task, files }) => [subfolderOf(task), files]));
   const tasks = found.map(({ task }) => task);
@@ -208,7 +221,7 @@ async function checkpointOf(task: TaskView, options: GetOptions): Promise<TaskFi
     const hint = lease?.output === undefined ? '' : ' To download its output, leave out --checkpoint.';
     return `Task "${id}" is done, so its checkpoints are deleted.${hint}`;
   }
-  const checkpoint = lease?.checkpoint ?? (await specOf(store, task))?.resume ?? null;
+  const checkpoint = (await withKeptSave(store, task)).lease?.checkpoint ?? (await specOf(store, task))?.resume ?? null;
   if (checkpoint === null)
     return `Task "${id}" ${stateText(state)}, and has saved no checkpoint.${await orKept(store, task)}`;
   try {

@@ -48,7 +48,9 @@ export function missingInputText(selection: Selection, paths: readonly string[],
   const hasMoreRules = first === group && group.endsWith('/') && hasIgnoredNames(root, group);
   const lines = hasMoreRules ? `the lines "!${rule}" and "!${rule}**"` : `the line "!${rule}"`;
   // An old checkpoint would replace the task's own work.
-  const caution = `If the program writes it, do not send it, and name a checkpoint with ${context.isFlags ? '--checkpoint' : '"checkpoint"'}`;
+  const caution = context.isRefused
+    ? `If the program writes it, as a checkpoint or an output, add "/${rule}" to ${file}, and the task starts without it${rule.endsWith('/') ? `. With "/${rule}*" instead, it gets the empty folder` : ''}`
+    : `If the program writes it, do not send it, and name a checkpoint with ${context.isFlags ? '--checkpoint' : '"checkpoint"'}`;
   const fix = isLink
     ? `It links to another place. To send it, add ${asData}, or replace the link with a copy`
     : `Git ignores it. ${caution}. If it is an input, add ${asData}, or add ${lines} to ${file}`;

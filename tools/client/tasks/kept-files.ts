@@ -1,19 +1,14 @@
 /** Reads what a node has kept of a task without an output: see core/tasks/queue/files/kept-files.ts. */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { AwsFailure } from '../../../aws/explain.js';
 import { inParallel } from '../../../aws/parallel.js';
 import { nodeCan } from '../../../aws/tasks/abilities.js';
 import { specOf } from '../../../aws/tasks/end.js';
-import { etagOf, type QueueStore } from '../../../aws/tasks/store.js';
+import { readKeptSummary } from '../../../aws/tasks/kept.js';
+import type { QueueStore } from '../../../aws/tasks/store.js';
 import { endedMs, type TaskView } from '../../../aws/tasks/view.js';
-import {
-  hasFoldersToKeep,
-  type KeptFiles,
-  MAX_KEEP_MS,
-  parseKeptFiles,
-} from '../../../core/tasks/queue/files/kept-files.js';
-import { keptKey, keptPrefix } from '../../../core/tasks/queue/keys.js';
+import { hasFoldersToKeep, type KeptFiles, MAX_KEEP_MS } from '../../../core/tasks/queue/files/kept-files.js';
+import { keptPrefix } from '../../../core/tasks/queue/keys.js';
 import { isEmptyOutput } from '../../../core/tasks/queue/leases.js';
 import { elapsedText } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -37,12 +32,8 @@ export async function readKept(store: QueueStore, task: TaskView): Promise<Kept 
   // An execution that has lost its lease can upload files too, so only the one that ended the task counts.
   // A cancellation has the token after that of the execution.
   const fencingToken = task.lease.fencingToken - (task.state === 'canceled' ? 1 : 0);
-  const key = keptKey(task, fencingToken);
-  const stored = (await etagOf(store, key)) === null ? null : await store.get(key);
-  if (stored === null) return null;
-  const parsed = parseKeptFiles(stored.body);
-  if (!parsed.ok) throw new AwsFailure(`Cannot read s3://${store.bucket}/${key}: ${parsed.error}`);
-  return { ...parsed.value, task, prefix: keptPrefix(task, fencingToken) };
+  const summary = await readKeptSummary(store, task, fencingToken);
+  return summary && { ...summary, task, prefix: keptPrefix(task, fencingToken) };
 }
 
 /** Reads the kept files of the first tasks that can have any, for a message. A failed read leaves its task out. */
@@ -86,6 +77,12 @@ export async function checkKeeping(
   return canKeep;
 }
 
+export interface Waiting {
+  readonly leaseMs: number;
+  readonly signal?: AbortSignal | undefined;
+  readonly onWait?: ((text: string) => void) | undefined;
+}
+
 /**
  * A task counts as canceled before its node has stopped it and uploaded its files. This waits for them, for as long as the
  * node can need.
@@ -94,17 +91,15 @@ export async function checkKeeping(
 export async function awaitKept(
   store: QueueStore,
   task: TaskView,
-  {
-    nowMs,
-    leaseMs,
-    signal,
-    onWait,
-  }: { nowMs: number; leaseMs: number; signal: AbortSignal; onWait(text: string): void },
+  { nowMs, leaseMs, signal, onWait }: Waiting & { readonly nowMs: number },
 ): Promise<void> {
   if (task.lease?.keepsFiles !== true || (await readKept(store, task)) !== null) return;
-  const neededMs = leaseMs + ((await specOf(store, task))?.stopTimeoutMs ?? 0) + MAX_KEEP_MS;
+  const spec = await specOf(store, task);
+  // The last save and the files each have their own time.
+  const neededMs = leaseMs + (spec?.stopTimeoutMs ?? 0) + (spec?.checkpoint == null ? 1 : 2) * MAX_KEEP_MS;
   const leftMs = (endedMs(task) ?? 0) + neededMs - nowMs;
-  if (leftMs > 0) onWait(`Waiting for the node of ${task.id} to upload its files, for at most ${elapsedText(leftMs)}.`);
+  if (leftMs > 0)
+    onWait?.(`Waiting for the node of ${task.id} to upload its files, for at most ${elapsedText(leftMs)}.`);
   for (const untilMs = performance.now() + leftMs; performance.now() < untilMs; ) {
     await sleep(SECOND_MS, null, { signal });
     if ((await readKept(store, task)) !== null) return;

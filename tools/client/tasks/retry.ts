@@ -3,6 +3,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { inParallel } from '../../../aws/parallel.js';
 import { byName, freshRuns } from '../../../aws/tasks/ids.js';
+import { withKeptSave } from '../../../aws/tasks/kept.js';
 import { runStoreScript } from '../../../aws/tasks/run-script.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
@@ -172,7 +173,7 @@ export async function nextRun(
   view: TaskView,
   options: RunOptions & { readonly nowMs: number },
 ): Promise<TaskSpec> {
-  const { id, state, spec, lease } = view;
+  const { id, state, spec, lease } = await withKeptSave(store, view);
   if (!isFinal(state)) {
     throw new UserError(
       `Task "${id}" is ${state}. If it is interrupted, it continues automatically. To start another run, cancel it first: synkti tasks cancel ${id}`,

@@ -3,7 +3,7 @@
 import type { S3Client } from '@aws-sdk/client-s3';
 import { freshRuns, missingMembers, refuseArrayIds, refuseUsed } from '../../../aws/tasks/ids.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
-import { roomOf, whyUnfit } from '../../../aws/tasks/room.js';
+import { roomOf, tasksOf, whyUnfit } from '../../../aws/tasks/room.js';
 import type { QueueStore } from '../../../aws/tasks/store.js';
 import { type Transfer, transferWith } from '../../../aws/transfer.js';
 import { offersChunks, withChunks } from '../../../core/tasks/chunks/feature.js';
@@ -24,6 +24,7 @@ import { planContinuations } from './continue/plan.js';
 import type { CarriedPart, Comparison } from './continue/plan-types.js';
 import { uploadData } from './data-upload.js';
 import { otherWorkText } from './id-in-use.js';
+import type { Waiting } from './kept-files.js';
 import { type HashedData, type HashOptions, hashData } from './local-data.js';
 import { findTooNew } from './older-cluster.js';
 import { type PutEnd, putTasks } from './put.js';
@@ -72,7 +73,7 @@ export async function checkTasks(
   session: Session,
   access: ClusterAccess,
   listed: Submission,
-  hashing: HashOptions = {},
+  { onWait, ...hashing }: HashOptions & Pick<Waiting, 'onWait'> = {},
 ): Promise<Accepted> {
   const cluster = await openCluster(access, session, { needsSize: false });
   const { name, spec } = cluster;
@@ -93,7 +94,8 @@ export async function checkTasks(
   const hashed = await hashData(listed.tasks, listed.localData, hashing);
   const submission = { ...listed, ...hashed };
   let { tasks } = submission;
-  const place = { cluster: name, store, reader, transfer };
+  const waiting = { leaseMs: tasksOf(spec).leaseMs, signal: hashing.signal, onWait };
+  const place = { cluster: name, store, reader, transfer, waiting };
   let { arrays } = submission;
   let basis: readonly Run[] = [];
   if (givenIds) {

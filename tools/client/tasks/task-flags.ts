@@ -42,12 +42,21 @@ export const firstGivenFlag = (flags: TaskFlags, candidates: readonly TaskFlag[]
   candidates.filter((flag) => givenValue(flag, flags) !== undefined).map(flagName)[0];
 
 /**
- * The flags of `synkti submit` that are not options of the task. Those that select the cluster come first, so that
+ * The flags of `submit` and `run` that are not options of the task. Those that select the cluster come first, so that
  * suggestions.ts finds them in a command whatever the later values contain.
  */
-const OTHER_FLAGS = ['local', 'cluster', 'profile', 'region', 'endpoint', 'json', 'wait'].map(
-  (name): TaskFlag => [`--${name}`, ''],
-);
+const OTHER_FLAGS = [
+  'local',
+  'cluster',
+  'profile',
+  'region',
+  'endpoint',
+  'json',
+  'wait',
+  'rehearse',
+  'exclude',
+  'task-limit',
+].map((name): TaskFlag => [`--${name}`, '']);
 
 /** Turns parsed flags back into the words of a command. */
 export const flagWords = (flags: TaskFlags): string[] =>

@@ -200,7 +200,8 @@ function judge(
       : around === 'tracked' || verdict('allExact') === 'ignored';
     if (!isExact) walk.otherCase.push(isFolder ? `${path}/` : path);
     if (isVirtual) walk.excludedEnvironments.push(path);
-    else if (own !== 'ignored' && isFolder && isEmpty(source)) walk.emptyIgnored.push(path);
+    else if (own !== 'ignored' && isFolder && (isEmpty(source) || excludesContents(source, rules)))
+      walk.emptyIgnored.push(path);
     else if (own !== 'ignored') walk.ignoredByGit.push(isFolder ? `${path}/` : path);
     return 'left out';
   }
@@ -211,6 +212,10 @@ function judge(
   walk.environments.push(path);
   return 'left out';
 }
+
+/** True if `.synktiignore` has a rule such as `outputs/*`, which leaves the folder itself. */
+const excludesContents = (folder: string, rules: readonly Rules[]): boolean =>
+  verdictOn(join(folder, 'any-name'), false, rules, 'own') === 'ignored';
 
 /** An ignored folder need not be readable. */
 function isEmpty(folder: string): boolean {

@@ -18,6 +18,10 @@ export interface Difference {
   readonly changed?: readonly string[];
   /** For such a file, the fields that could not be compared. */
   readonly unknown?: readonly string[];
+  /** True if such a file has times that differ between the plain runs. */
+  readonly hasTimes?: true;
+  /** True if it has fewer lines than in the plain runs, which agree on their number. */
+  readonly hasLostLines?: true;
 }
 
 export interface Reader {
@@ -126,7 +130,8 @@ function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
   const changingNames = new Set([...first.keys()].filter((path) => !second.has(path)).map(withoutNumbers));
   for (const path of [...new Set([...first.keys(), ...second.keys(), ...files.keys()])].sort(inOrder)) {
     const [expected = null, again = null, actual = null] = [first, second, files].map((run) => run.get(path));
-    const difference = { path, expected, actual };
+    const hasLostLines = actual !== null && actual.lines < (expected?.lines ?? 0) && expected?.lines === again?.lines;
+    const difference = { path, expected, actual, ...(hasLostLines && { hasLostLines }) };
     const isEqual = expected?.sha256 === again?.sha256 && expected?.sha256 === actual?.sha256;
     const hasFields = !isEqual && versions.second !== undefined && !LOG_FILE.test(path) && !isExcluded(path);
     const [is = null, was = null, wasAgain = null] = hasFields
@@ -146,7 +151,8 @@ function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
       if (isWhole && changed.every((selector) => /^line \d+$/.test(selector)))
         different.push({ ...difference, changed });
       else if (field !== null) different.push({ ...difference, field, changed });
-      else if (unknown.length > 0 || !hasNumber) notComparable.push({ ...difference, unknown });
+      else if (unknown.length > 0 || !hasNumber)
+        notComparable.push({ ...difference, unknown, ...(varyingTimes.length > 0 && { hasTimes: true }) });
       else if (before !== null && compareFields([before, was, wasAgain], rules).difference === null) early.push(path);
       else {
         same.push([path, expected]);
@@ -163,7 +169,8 @@ function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
   return { same, different, notComparable, excluded, withoutTimes, timeFields, early };
 }
 
-const withoutNumbers = (path: string): string => path.replace(/[a-z0-9]+/gi, (word) => (/\d/.test(word) ? '#' : word));
+export const withoutNumbers = (path: string): string =>
+  path.replace(/[a-z0-9]+/gi, (word) => (/\d/.test(word) ? '#' : word));
 
 /** A file says more than a part of the log, so its difference is shown first. */
 const inOrder = (a: string, b: string): number =>

@@ -21,8 +21,8 @@ export class EndingWatch {
   }
 
   poll(): void {
-    for (const { key, checkpoint, output } of this.#tasks.ownSpecs) {
-      const lease = checkpoint !== null && output === null ? this.#tasks.stored(key)?.lease : null;
+    for (const { key, checkpoint, output, printsResult } of this.#tasks.ownSpecs) {
+      const lease = checkpoint !== null && (output === null || printsResult) ? this.#tasks.stored(key)?.lease : null;
       if (lease?.holder == null) continue;
       // agent/tasks/execution/execution-folders.ts defines this path.
       const path = join(this.#runDir, lease.holder, 'state/tasks', `${key}.${lease.fencingToken}`, 'task.log');

@@ -28,6 +28,7 @@ import { LAST_LINE, LOG } from './results.js';
 import { exclusionOf } from './settings.js';
 
 export interface SameResultReport {
+  readonly facts: SameResultFacts;
   readonly report: Report;
   readonly figures: RunFigures;
   /** The timeline of the last run with a fault, for the parts of a report that all runs share. */
@@ -66,6 +67,7 @@ export function sameResultReport(facts: SameResultFacts): SameResultReport {
     troubles: runs.flatMap((run) => run.figures.troubles),
   };
   return {
+    facts,
     report,
     figures,
     timeline: last.timeline,
@@ -102,7 +104,7 @@ function summaryOf({ timeline }: PlayedRun, undisturbed: PlayedRun | undefined) 
 }
 
 /** The tasks that seem to ignore their checkpoints. Times vary too much for a check that fails. */
-const startingOver = ({ runs }: SameResultFacts): string[] => [
+export const startingOver = ({ runs }: SameResultFacts): string[] => [
   ...new Set(runs.flatMap((run) => summaryOf(run, runOf(runs, 'undisturbed')).startedOver)),
 ];
 
@@ -146,7 +148,7 @@ function textOf(facts: SameResultFacts): string {
 }
 
 /** Returns the values of `--exclude` that leave out a difference. */
-const exclusionsOf = ({ path, changed = [] }: Difference): string[] =>
+export const exclusionsOf = ({ path, changed = [] }: Difference): string[] =>
   changed.length === 0 || changed.length > MAX_FIELDS
     ? [exclusionOf(path)]
     : changed.map((field) => exclusionOf(path, field));

@@ -19,6 +19,8 @@ export interface Stored {
   readonly sha256: string;
   readonly bytes: number;
   readonly lines: number;
+  /** True if it has no zero byte, so that its lines mean something. */
+  readonly isText?: boolean;
 }
 
 /** The files of a task by their paths in its output folder, and the parts of its log that count as results. */
@@ -80,8 +82,9 @@ export class ResultStore {
       );
       const result = (await resultTextOf(store, lease)) ?? '';
       // Beside an output folder, a log mostly has durations and progress. Only a last line in JSON is a result there.
-      const hasLastLine = task.output === null ? result !== '' : resultIn(result).result !== null;
-      const ending = task.output === null ? this.#endingOf(await readLog(store, lease), task, bytesBeforeEnd(key)) : [];
+      const isPrinted = task.output === null || task.printsResult === true;
+      const hasLastLine = isPrinted ? result !== '' : resultIn(result).result !== null;
+      const ending = isPrinted ? this.#endingOf(await readLog(store, lease), task, bytesBeforeEnd(key)) : [];
       if (lease.resultFile !== undefined)
         files.push([RESULT_FILE, await this.#keep((write) => write(Buffer.from(result)))]);
       else if (hasLastLine) files.push([LAST_LINE, await this.#keep((write) => write(Buffer.from(`${result}\n`)))]);
@@ -101,10 +104,14 @@ export class ResultStore {
       if (notes !== null) await writeFile(join(folder, `${key}.notes`), notes.body);
       for (const [path, file] of files.get(key) ?? []) {
         if (path === LOG || path === LAST_LINE) continue;
-        await mkdir(dirname(join(folder, key, path)), { recursive: true });
-        await copyFile(this.pathOf(file), join(folder, key, path), constants.COPYFILE_FICLONE);
+        await this.copy(file, join(folder, key, path));
       }
     }
+  }
+
+  async copy(file: Stored, target: string): Promise<void> {
+    await mkdir(dirname(target), { recursive: true });
+    await copyFile(this.pathOf(file), target, constants.COPYFILE_FICLONE);
   }
 
   /** Returns the lines that count: all if the task starts again after a fault, and none if only the last one does. */
@@ -121,14 +128,15 @@ export class ResultStore {
     const path = join(this.#folder, randomUUID());
     const file = await open(path, 'wx');
     const hash = createHash('sha256');
-    let [bytes, lines] = [0, 0];
+    let [bytes, lines, isText] = [0, 0, true];
     await copy(async (chunk) => {
       hash.update(chunk);
       bytes += chunk.length;
+      isText &&= !chunk.includes(0);
       for (let at = chunk.indexOf(NEWLINE); at >= 0; at = chunk.indexOf(NEWLINE, at + 1)) lines++;
       await file.writeFile(chunk);
     }).finally(() => file.close());
-    const stored = { sha256: hash.digest('hex'), bytes, lines };
+    const stored = { sha256: hash.digest('hex'), bytes, lines, isText };
     await rename(path, this.pathOf(stored));
     return stored;
   }
@@ -148,4 +156,4 @@ const programLines = (log: string): string[] =>
     : log
         .replace(/\n$/, '')
         .split('\n')
-        .filter((line) => !line.startsWith('synkti: '));
+        .filter((line) => !/^(synkti: |The output (folder is empty|lacks ))/.test(line));

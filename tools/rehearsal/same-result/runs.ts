@@ -10,6 +10,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { notesKey } from '../../../core/tasks/queue/keys.js';
+import { parseNotes } from '../../../core/tasks/queue/reports/notes.js';
 import { MINUTE_MS } from '../../../core/units.js';
 import type { RehearsalTimeline } from '../checks/checks.js';
 import type { RunFigures } from '../report/figures.js';
@@ -34,10 +36,18 @@ export interface SameResultOptions extends Pick<RunOptions, 'settings' | 'bundle
   readonly announce: (text: string, isFirst: boolean) => void;
   /** With `--keep`: called while the cluster of the last fault still runs. */
   readonly hold: (held: HeldOpen, report: SameResultReport) => Promise<void>;
+  /** Returns a new folder for both versions of the files that differ. It is called only if there are any. */
+  readonly chooseFolder?: () => string;
 }
 
 export type SameResultEnd =
-  | { readonly type: 'compared'; readonly report: SameResultReport }
+  | {
+      readonly type: 'compared';
+      readonly report: SameResultReport;
+      /** What the node has told the user in the run without a fault. */
+      readonly notes: readonly string[];
+      readonly folder: string | null;
+    }
   | Exclude<RunEnd, { readonly type: 'played' }>;
 
 const POLL_MS = 100;
@@ -64,6 +74,7 @@ class Runs {
   readonly #planned: readonly RunKind[];
   readonly #played = new Map<RunKind, PlayedRun>();
   readonly #results = new Map<RunKind, Results>();
+  #notes: readonly string[] = [];
   /** The end of a run that was canceled, or whose cluster did not start. */
   #failure: Exclude<RunEnd, { readonly type: 'played' }> | null = null;
 
@@ -81,13 +92,43 @@ class Runs {
 
   async playAll(): Promise<SameResultEnd> {
     if (this.#planned.includes('plain')) await this.#play('plain');
-    await this.#play('undisturbed');
+    if (!this.#isHopeless) await this.#play('undisturbed');
     if (this.#canDisturb) {
       await this.#play('notice');
       await this.#play('crash');
     }
     await this.#repeatIfNeeded();
-    return this.#failure ?? { type: 'compared', report: this.#report() };
+    return (
+      this.#failure ?? {
+        type: 'compared',
+        report: this.#report(),
+        notes: this.#notes,
+        folder: await this.#keepDifferences(),
+      }
+    );
+  }
+
+  /** Saves can help the plain run of a command only if it has retries. */
+  get #isHopeless(): boolean {
+    const isOfCommand = this.#options.settings.sameResult?.command !== undefined;
+    return (
+      isOfCommand && this.#tasksOf('plain').some(({ lease }) => lease?.state !== 'done' && (lease?.failures ?? 0) <= 1)
+    );
+  }
+
+  async #keepDifferences(): Promise<string | null> {
+    const versions = (['undisturbed', 'notice', 'crash'] as const).flatMap((kind) =>
+      this.#compare(kind)
+        .flatMap(({ different }) => different)
+        .flatMap(({ path, expected, actual }) => [
+          [join('plain', path), expected] as const,
+          [join(kind, path), actual] as const,
+        ]),
+    );
+    const folder = versions.length === 0 ? undefined : this.#options.chooseFolder?.();
+    if (folder === undefined) return null;
+    for (const [path, file] of new Map(versions)) if (file !== null) await this.#store.copy(file, join(folder, path));
+    return folder;
   }
 
   #tasksOf(kind: RunKind): Results['tasks'] {
@@ -165,6 +206,8 @@ class Runs {
             files: await this.#store.fetch(store, own, (key) => endings.bytesBeforeEnd(key)),
           };
           this.#results.set(kind, results);
+          const lease = kind === 'undisturbed' ? own[0]?.lease : null;
+          if (lease) this.#notes = parseNotes((await store.get(notesKey(lease, lease.fencingToken)))?.body ?? '');
           // The folder of a run is new, so no file of an earlier rehearsal can pass for one of this.
           if (settings.keepLogs !== null)
             await this.#store.export(store, results, join(session.cloud.runDir, 'results'));
@@ -191,6 +234,7 @@ class Runs {
     const saves = this.#savesOf(kind);
     return {
       ...settings,
+      ...(settings.sameResult?.command && kind !== 'notice' && kind !== 'crash' && { nodes: 1 }),
       // A booted node has a file system of its own.
       ...(settings.boot === null && { mountPoints: this.#mountPoints }),
       tasks: tasks && {

@@ -9,6 +9,15 @@ export interface SameResultSettings {
   readonly isExcluded: (path: string, field?: string) => boolean;
   /** True if the user has set the length of a notice. Otherwise, it grows with the length of a task. */
   readonly hasFixedNotice: boolean;
+  /** This is present for `synkti run --rehearse`, which judges only its task, and not the cluster. */
+  readonly command?: CommandSettings;
+}
+
+export interface CommandSettings {
+  /** All nodes of all runs share the packages and the data in this folder. */
+  readonly folder: string;
+  /** What nodes adopt from the user's machine. */
+  readonly variables: Readonly<Record<string, string>>;
 }
 
 /** These would also disturb the undisturbed run. */
@@ -23,14 +32,24 @@ export function readSameResult(flags: Flags): SameResultSettings | null {
     if (flags.exclude !== undefined) throw new UserError('--exclude needs --same-result. Add it.');
     return null;
   }
-  if (flags.taskFile === undefined) throw new UserError('--same-result needs your own tasks. Add --task-file FILE.');
+  if (flags.taskFile === undefined)
+    throw new UserError(
+      '--same-result needs your own tasks. Add --task-file FILE, or use: synkti run --rehearse PROGRAM',
+    );
   const fault = firstGiven(flags, SCENARIO_FLAGS);
   const other = fault ?? firstGiven(flags, ['compare', 'ui', 'run']);
   if (other !== undefined) {
     const reason = fault === undefined ? '' : ', because --same-result chooses its own faults';
     throw new UserError(`Cannot combine --same-result and ${optionOf(other)}${reason}. Use one of them.`);
   }
-  const patterns = (flags.exclude ?? []).map((pattern) => pattern.replace(/^\.\//, '/'));
+  return {
+    isExcluded: readExclusions(flags.exclude),
+    hasFixedNotice: firstGiven(flags, ['notice', 'realTime']) !== undefined,
+  };
+}
+
+export function readExclusions(given: readonly string[] = []): SameResultSettings['isExcluded'] {
+  const patterns = given.map((pattern) => pattern.replace(/^\.\//, '/'));
   const rulesOf = (all: string | string[]): Ignore => ignore({ ignorecase: false, allowRelativePaths: true }).add(all);
   const rules = rulesOf(patterns);
   // The name of a file or of a field can have a `#` too, so each one may be the separator.
@@ -40,13 +59,10 @@ export function readSameResult(flags: Flags): SameResultSettings | null {
       name: pattern.slice(index + 1),
     })),
   );
-  return {
-    isExcluded: (path, field) =>
-      field === undefined
-        ? rules.ignores(path)
-        : fieldRules.some(({ files, name }) => name === field && files.ignores(path)),
-    hasFixedNotice: firstGiven(flags, ['notice', 'realTime']) !== undefined,
-  };
+  return (path, field) =>
+    field === undefined
+      ? rules.ignores(path)
+      : fieldRules.some(({ files, name }) => name === field && files.ignores(path));
 }
 
 /** Returns the value of `--exclude` for a file, or for one of its fields. */

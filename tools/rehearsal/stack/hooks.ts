@@ -20,6 +20,8 @@ type HookOptions = RehearsalOptions & {
   readonly isBooted?: boolean;
   /** True if tasks must not see more Python packages than on real nodes. */
   readonly hidesPackages?: boolean;
+  /** Where that Python goes, if packages that refer to it outlast the emulator. */
+  readonly pythonFolder?: string | undefined;
 };
 
 export const templateHooks = (options: HookOptions = {}): TemplateHooks => hooksWith(options, new Set());
@@ -52,7 +54,8 @@ const hooksWith = (options: HookOptions, ofFirstRelease: Set<string>): TemplateH
     );
     const isBooted = options.isBooted === true;
     const machine = { imageId, hasBootCommands: plan?.hasBootCommands === true, isBooted, hasEarlierAgents };
-    const packages = options.hidesPackages === true ? withNodePackages(adapted.value, machine, runDir) : null;
+    const packages =
+      options.hidesPackages === true ? withNodePackages(adapted.value, machine, options.pythonFolder ?? runDir) : null;
     const changes = [...(packages?.changes ?? []), ...adapted.changes, ...(isBooted ? [] : (plan?.skipped ?? []))];
     return { value: (packages ?? adapted).value, changes, buckets, ...referencesIn(value, resources) };
   },

@@ -90,6 +90,7 @@ export class StackRun {
         docker: stack.docker,
         isBooted: settings.boot !== null,
         hidesPackages: true,
+        pythonFolder: settings.sameResult?.command?.folder,
         environment: stack.workload.environment,
         portOf: stack.portOf,
         ...specTimes(settings.timings),

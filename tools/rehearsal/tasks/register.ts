@@ -236,7 +236,7 @@ export class Register {
 const STANDS = { held: 'running', free: 'waiting', done: 'done', failed: 'ended', canceled: 'ended' } as const;
 
 const CHECKPOINT_KEY =
-  /^tasks\/checkpoints\/([^/]+)\/(\d+)\/(?:(\d+)\.json$|\d+\.(?:states\.json|details)$|last-upload$|(?:files|packs)\/)/;
+  /^tasks\/checkpoints\/([^/]+)\/(\d+)\/(?:(\d+)\.json$|\d+\.(?:states\.json|details)$|last-upload$|data$|(?:files|packs)\/)/;
 
 export const progressText = ({ waiting, running, done, ended }: TaskCounts): string =>
   `tasks: ${done} done, ${running} running, ${waiting} waiting${ended === 0 ? '' : `, ${ended} failed or canceled`}`;

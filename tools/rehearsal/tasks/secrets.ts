@@ -7,6 +7,18 @@ import type { AwsEmulator } from '../../emulator/index.js';
 
 const PLACEHOLDER = 'rehearsal';
 
+export function secretFromShell(
+  name: string,
+  env: NodeJS.ProcessEnv,
+): { readonly value: string; readonly note: string } {
+  // With the user's real keys, a rehearsed task could change their account.
+  const isTaken = !name.startsWith('AWS_');
+  const value = isTaken && Object.hasOwn(env, name) ? env[name] : undefined;
+  if (value) return { value, note: `the secret ${name} has the value of ${name} in this shell` };
+  const advice = isTaken ? `; for another one, export ${name}` : '';
+  return { value: PLACEHOLDER, note: `the secret ${name} has the value "${PLACEHOLDER}"${advice}` };
+}
+
 /** The emulator holds the values only in memory. Returns a sentence about each secret, without the user's value. */
 export function provideSecrets(
   secrets: AwsEmulator['secrets'],
@@ -18,15 +30,9 @@ export function provideSecrets(
   for (const name of clusterSecretsOf(tasks)) {
     const id = clusterSecretId(cluster, name);
     if (secrets.find(id) !== null) continue;
-    // With the user's real keys, a rehearsed task could change their account.
-    const isTaken = !name.startsWith('AWS_');
-    const value = isTaken && Object.hasOwn(env, name) ? env[name] : undefined;
-    secrets.create(id, { SecretString: value || PLACEHOLDER });
-    notes.push(
-      value
-        ? `the secret ${name} has the value of ${name} in this shell`
-        : `the secret ${name} has the value "${PLACEHOLDER}"${isTaken ? `; for another one, export ${name}` : ''}`,
-    );
+    const { value, note } = secretFromShell(name, env);
+    secrets.create(id, { SecretString: value });
+    notes.push(note);
   }
   // With these, a task fails only if the app lacks the grant, as it would on AWS.
   const references = tasks.flatMap((task) =>

@@ -214,7 +214,7 @@ function tasksOfFile(path: string, flags: Flags, room: Room): TaskSource {
   const text = readText(path, '--task-file', WHOLE_LINE);
   const packer = createPacker();
   const lister = createDataLister();
-  const read = (hasChunks = false, saves?: Saves): Pick<MadeTasks, 'specs' | 'arrays'> => {
+  const read = (): Pick<MadeTasks, 'specs' | 'arrays'> => {
     const arrays = new Map<string, readonly number[]>();
     const parsed = parseSubmissions(text, basename(path), {
       ...contextAt(Date.now(), packer),
@@ -222,9 +222,7 @@ function tasksOfFile(path: string, flags: Flags, room: Room): TaskSource {
       arrays,
     });
     if (!parsed.ok) throw new UserError(parsed.error);
-    const specs = parsed.value.map((spec) =>
-      withChunks(withInterval(spec, saves === 'none' ? undefined : saves?.get(spec.id)), hasChunks),
-    );
+    const specs = parsed.value;
     const plan = planGates(specs, { arrays, known: new Map() });
     if (plan.ok) return { specs, arrays };
     throw new UserError(`${basename(path)}: the task ${parsed.value[plan.error.index]?.id} ${plan.error.problem}`);
@@ -238,27 +236,35 @@ function tasksOfFile(path: string, flags: Flags, room: Room): TaskSource {
     const why = misfit(spec, room, 'the rehearsal');
     if (why !== null) throw new UserError(`${basename(path)}: the task ${spec.id} ${why}`);
   }
-  const totalMs = eachTask({ specs, arrays }).reduce((sum, { expectedMs }) => sum + (expectedMs ?? GUESSED_MS), 0);
-  // Read the file again at the submission, because relative deadlines start then.
-  const make: TaskSettings['make'] = (_, hasChunks, saves) => {
-    const submission = read(hasChunks, saves);
-    const own = submission.specs.flatMap((spec) => {
+  const notes = [...[...packer.notes].map((note) => `Note: ${note}`), ...lister.folders.flatMap(localDataNotes)];
+  const files = { folders: packer.folders, localData: lister.folders };
+  return { ...ownTasks({ specs, arrays }, () => read().specs, files), notes };
+}
+
+/** @param readAgain is called at each submission, because relative deadlines start then */
+export function ownTasks(
+  { specs, arrays }: Pick<MadeTasks, 'specs' | 'arrays'>,
+  readAgain: () => readonly TaskSpec[],
+  { folders, localData }: Pick<MadeTasks, 'folders' | 'localData'>,
+): TaskSource {
+  const all = eachTask({ specs, arrays });
+  const make: TaskSettings['make'] = (_, hasChunks = false, saves = undefined) => {
+    const current = readAgain().map((spec) =>
+      withChunks(withInterval(spec, saves === 'none' ? undefined : saves?.get(spec.id)), hasChunks),
+    );
+    const own = current.flatMap((spec) => {
       const line = { id: spec.id, after: spec.after ?? [], hasExpectedTime: spec.expectedMs !== null };
       return eachTask({ specs: [spec], arrays }).map((task) => ({ ...ownSpecOf(task), line }));
     });
-    const files = { folders: packer.folders, localData: lister.folders };
-    const submitted = saves === 'none' ? submission.specs.map(plainTask) : submission.specs;
+    const submitted = saves === 'none' ? current.map(plainTask) : current;
     // The limit for repeated work follows from the user's own intervals.
-    return { ...submission, specs: submitted, facts: eachTask({ specs, arrays }).map(factsOf), own, ...files };
+    return { specs: submitted, arrays, facts: all.map(factsOf), own, folders, localData };
   };
-  const images = specs.flatMap(({ work }) => (work.kind === 'container' ? [work.image] : []));
-  const notes = [...[...packer.notes].map((note) => `Note: ${note}`), ...lister.folders.flatMap(localDataNotes)];
-  const times = { lengthMs: Math.round(totalMs / count), chainMs: chainMs({ specs, arrays }) };
   return {
-    count,
-    ...times,
-    images,
-    notes,
+    count: all.length,
+    lengthMs: Math.round(all.reduce((sum, { expectedMs }) => sum + (expectedMs ?? GUESSED_MS), 0) / all.length),
+    chainMs: chainMs({ specs, arrays }),
+    images: specs.flatMap(({ work }) => (work.kind === 'container' ? [work.image] : [])),
     make,
     specs,
     hasCheckpoints: specs.some(({ checkpoint }) => checkpoint !== null),

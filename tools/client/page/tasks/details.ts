@@ -8,6 +8,7 @@ import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { countText, showBytes, showMiB, showSpan, timeText } from '../../../../core/text/format.js';
 import { MINUTE_MS } from '../../../../core/units.js';
 import type { EndedTask } from '../../tasks/ended.js';
+import { leftBehindBy, leftBehindText } from '../../tasks/left-behind.js';
 import { withReportedUsage } from '../../tasks/reported-usage.js';
 import { fieldText, type ResultFields } from '../../tasks/results.js';
 import { gpuText, totalUsage } from '../../tasks/total-usage.js';
@@ -109,6 +110,7 @@ function factsOf(
   const [first] = attempts;
   const usage = totalUsage(attempts, nowMs);
   const reserved = spec === null ? '' : ` of ${showMiB(spec.memoryMiB)}`;
+  const left = leftBehindBy(lease, spec);
   const facts: TaskDetails['facts'] = [
     ['values', row.values],
     ['result', [...(result ?? [])].map(([name, value]) => `${name}=${fieldText(value)}`).join(' ')],
@@ -122,6 +124,7 @@ function factsOf(
     ['peak memory', usage === null ? '' : `${showMiB(usage.peakMemoryMiB)}${reserved}`],
     ['GPU', usage?.gpu === undefined ? '' : gpuText(usage.gpu, spec)],
     ['output', output === undefined ? '' : `${countText(output.files, 'file')}, ${showBytes(output.bytes)}`],
+    ['left behind', left === null ? '' : leftBehindText(left)],
     ['cost', row.cost],
   ];
   return facts.filter(([, value]) => value !== '');

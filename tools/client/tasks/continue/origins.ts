@@ -1,6 +1,7 @@
 /** Finds the run that has the work of a task. That is an earlier task if this one ended before it had copied its source. */
 import { inParallel } from '../../../../aws/parallel.js';
 import { specOf } from '../../../../aws/tasks/end.js';
+import { withKeptSave } from '../../../../aws/tasks/kept.js';
 import type { TaskView } from '../../../../aws/tasks/view.js';
 import { withoutIndex } from '../../../../core/tasks/queue/arrays/member-id.js';
 import { homeOf, type Source, sourceOf } from '../../../../core/tasks/queue/continuation/continuation.js';
@@ -24,7 +25,8 @@ async function originOf({ store, reader }: Queue, view: TaskView): Promise<Origi
   const spec =
     (await specOf(store, view)) ?? (await reader.read([view.id])).tasks.find(({ key }) => key === view.key)?.spec;
   if (spec == null) throw new Error(`The task ${view.key} has neither an open object nor a record.`);
-  return { view, spec, checkpoint: view.state === 'done' ? null : resumePoint(view.lease, spec) };
+  const { lease } = await withKeptSave(store, view);
+  return { view, spec, checkpoint: view.state === 'done' ? null : resumePoint(lease, spec) };
 }
 
 /** A submission names the run that has the work, so one step back is enough. @param views tasks that have ended */

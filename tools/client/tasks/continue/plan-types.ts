@@ -3,6 +3,7 @@
 import type { Transfer } from '../../../../aws/transfer.js';
 import type { Difference } from '../../../../core/tasks/continuation/differences.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
+import type { Waiting } from '../kept-files.js';
 import type { HashedData } from '../local-data.js';
 import type { TaskQueue } from '../named-tasks.js';
 import type { NewerWork } from './newer-work.js';
@@ -10,6 +11,8 @@ import type { Origin } from './origins.js';
 
 export interface Place extends TaskQueue {
   readonly transfer: Pick<Transfer, 'get'>;
+  /** With this, the plan waits for the last save of a task that has just been canceled. */
+  readonly waiting?: Waiting;
 }
 
 /** Members of an array that nodes copy. They wait neither for other tasks nor for a turn. */

@@ -1,8 +1,10 @@
 /** Decides what each task of `submit --continue` takes over: see core/tasks/queue/continuation/continuation-format.ts. It changes nothing. */
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import { inParallel } from '../../../../aws/parallel.js';
 import { specOf } from '../../../../aws/tasks/end.js';
 import { byName, pick } from '../../../../aws/tasks/ids.js';
+import type { Snapshot } from '../../../../aws/tasks/reader.js';
 import { endedMs, type TaskView } from '../../../../aws/tasks/view.js';
 import { droppedRequests } from '../../../../core/tasks/continuation/changes.js';
 import { groupSources, withoutContinuation } from '../../../../core/tasks/queue/continuation/continuation.js';
@@ -12,6 +14,7 @@ import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { several, wrap } from '../../../../core/text/format.js';
 import { UserError } from '../../../../core/text/user-error.js';
 import { SECOND_MS } from '../../../../core/units.js';
+import { awaitKept } from '../kept-files.js';
 import type { HashedData } from '../local-data.js';
 import { specReader } from '../same-work.js';
 import type { Submission } from '../submission.js';
@@ -39,7 +42,7 @@ export async function planContinuations(
   const { folders, data = [] } = submission;
   if (names.length === 0) return { tasks: submission.tasks, carried: [], notes: [], comparisons: [], data };
   const predecessors = submission.tasks.flatMap(({ continues, after = [] }) => (continues === undefined ? [] : after));
-  const { tasks: known, otherIds, nowMs } = await place.reader.read([...names, ...predecessors]);
+  const { tasks: known, otherIds, nowMs } = await readWhenKept(place, [...names, ...predecessors]);
   pick(names, known, place.cluster, otherIds);
   const find = byName(known);
   const runs = new Map<string, TaskView[]>();
@@ -99,6 +102,16 @@ export async function planContinuations(
   }));
   const urls = new Set([...dataOf.values()].flat());
   return { ...all, carried, data: [...new Set([...urls].flatMap((url) => files.uploadOf(url) ?? []))] };
+}
+
+/** A task that keeps its files writes and saves after its cancellation, and the time of the reading must be later. */
+async function readWhenKept({ store, reader, waiting }: Place, names: readonly string[]): Promise<Snapshot> {
+  const first = await reader.read(names);
+  const keepers = first.tasks.filter(({ lease }) => lease?.keepsFiles);
+  if (waiting === undefined || keepers.length === 0) return first;
+  await inParallel(keepers, (view) => awaitKept(store, view, { ...waiting, nowMs: first.nowMs }));
+  await sleep(SECOND_MS);
+  return reader.read(names);
 }
 
 /**

@@ -57,7 +57,7 @@ function cancelCost(open: readonly TaskView[]): string {
     .map(({ id }) => id);
   const none =
     unsaved.length === 0 ? '' : `, and ${several(unsaved, 3)} ${unsaved.length === 1 ? 'has' : 'have'} saved none yet`;
-  return `Canceling loses the work since the last saved checkpoint${none}.`;
+  return `Canceling loses the work since the last saved checkpoint${none}. With --keep-files, the last marked save is kept.`;
 }
 
 /** @param old the latest runs that the name stands for */

@@ -83,9 +83,11 @@ function failureOf({ key, lease, suspend }: OwnTask, { aimedAt }: OwnTaskFacts):
   const fix =
     firstFailure > 0 && !suspend
       ? 'It failed only after an interruption. Unless its state was lost, check how it loads its checkpoint, and replace the marker only when all files are complete.'
-      : line?.startsWith('ModuleNotFoundError') === true
-        ? 'Real nodes lack the Python packages of this machine. Install them in its line, for example with "setup": "pip install -r requirements.txt".'
-        : 'Fix the program or its line in the task file.';
+      : line?.endsWith("No module named 'synkti'") === true
+        ? 'Only the tasks of "synkti run" get that module, so rehearse the program with "synkti run --rehearse".'
+        : line?.startsWith('ModuleNotFoundError') === true
+          ? 'Real nodes lack the Python packages of this machine. Install them in its line, for example with "setup": "pip install -r requirements.txt".'
+          : 'Fix the program or its line in the task file.';
   // Of the clusters of `--same-result`, only one can stay.
   const more =
     aimedAt === undefined

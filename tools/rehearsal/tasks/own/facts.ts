@@ -1,4 +1,4 @@
-import { checkpointPathOf, outputPathOf } from '../../../../core/tasks/queue/files/task-folders.js';
+import { checkpointPathOf, isProjectTask, outputPathOf } from '../../../../core/tasks/queue/files/task-folders.js';
 import {
   type CheckpointSpec,
   DEFAULT_STOP_TIMEOUT_MS,
@@ -54,6 +54,8 @@ export interface OwnTaskSpec {
   readonly output: string | null;
   readonly stopTimeoutMs: number;
   readonly suspend?: true;
+  /** True if what it prints is a result although it has an output folder, which `run` gives to each program. */
+  readonly printsResult?: true;
   /** True if its command names a Python of this machine by its path, which keeps its packages. */
   readonly namesPython?: true;
   /** Its line in the task file, which the tasks of an array share. Absent: a job has submitted it. */
@@ -68,6 +70,7 @@ export const ownSpecOf = (spec: TaskSpec): OwnTaskSpec => ({
   output: outputPathOf(spec) ?? null,
   stopTimeoutMs: spec.stopTimeoutMs,
   ...(spec.work.kind === 'process' && PYTHON_BY_PATH.test(spec.work.command.join(' ')) && { namesPython: true }),
+  ...(isProjectTask(spec) && { printsResult: true }),
   // The stop timeout does not limit a dump.
   ...(spec.suspend === true && { suspend: true, stopTimeoutMs: DEFAULT_STOP_TIMEOUT_MS }),
 });

@@ -1,0 +1,41 @@
+/** Plans the task of `synkti run`, and prints the plan. */
+import type { Room } from '../../../aws/tasks/room.js';
+import { wrap } from '../../../core/text/format.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { Correctable } from '../../client/run/correction.js';
+import { planRun, type RunPlan, type RunRequest } from '../../client/run/plan.js';
+import { writeLine, writeNotes } from '../tasks/submit.js';
+import { writeError } from '../terminal.js';
+import { refusalText, type Typed } from './advice.js';
+import { hasInput } from './input.js';
+
+export const note = (text: string): void => writeLine(`Note: ${text}`);
+
+/** @throws UserError */
+export const planCommand = (typed: Typed, request: RunRequest, room?: Room): Promise<RunPlan> =>
+  planRun({ ...request, isFlags: true, reportsLostFiles: true }, room).catch((error) => {
+    if (!(error instanceof Correctable)) throw error;
+    throw new UserError(refusalText(typed, error.correction.cause, error.correction.changes));
+  });
+
+/** @param named the words of the program, as far as this command has them */
+export function writePlan(
+  { choices, project, submission }: RunPlan,
+  place: string,
+  named: readonly string[],
+  kept: readonly string[] = [],
+): void {
+  const rows = {
+    Program: choices.program,
+    ...(project.directory !== '.' && { Project: `${project.root}, in its folder ${project.directory}` }),
+    'Runs on': place,
+    Packages: choices.packages,
+    Resources: choices.resources,
+    Interruption: choices.interruption,
+    ...(kept.length > 0 && { 'As before': kept.join(', ') }),
+  };
+  for (const [label, text] of Object.entries(rows)) writeError(`${wrap(text, 80, label.padEnd(14)).join('\n')}\n`);
+  writeNotes(submission, process.argv.slice(0, process.argv.length - named.length));
+  if (hasInput())
+    note("the program does not get this command's standard input. To pass data, save it as a file in this folder.");
+}

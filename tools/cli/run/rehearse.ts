@@ -1,0 +1,150 @@
+/** `synkti run --rehearse`: runs the command on this machine with and without interruptions, and compares the results. */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { clusterSecretsOf } from '../../../core/tasks/cluster-secrets.js';
+import { taskValues, valuesText } from '../../../core/tasks/queue/arrays/each.js';
+import { memberId } from '../../../core/tasks/queue/arrays/member-id.js';
+import type { Lease } from '../../../core/tasks/queue/task.js';
+import { wrap } from '../../../core/text/format.js';
+import { callersPython } from '../../client/local/python.js';
+import { diagnose } from '../../client/run/diagnosis/diagnose.js';
+import type { RunPlan } from '../../client/run/plan.js';
+import { pythonNotes } from '../../client/run/python-version.js';
+import { newFolder } from '../../client/run/results.js';
+import { readableLog } from '../../client/tasks/readable-log.js';
+import { lineOfFlags, type TaskFlags } from '../../client/tasks/task-flags.js';
+import { findBundles } from '../../rehearsal/bundles.js';
+import { rehearsedFlags } from '../../rehearsal/command/flags.js';
+import { settingsOfCommand } from '../../rehearsal/command/settings.js';
+import { referenceOf, type Verdict, verdictOf } from '../../rehearsal/command/verdict.js';
+import type { Flags } from '../../rehearsal/flags.js';
+import { networkVariables, pathWith } from '../../rehearsal/local/machine.js';
+import { plainScreen } from '../../rehearsal/report/screen.js';
+import { runSameResult } from '../../rehearsal/same-result/runs.js';
+import { prepareImages } from '../../rehearsal/service/docker.js';
+import { secretFromShell } from '../../rehearsal/tasks/secrets.js';
+import { colorsOf, type SessionFlags } from '../flags.js';
+import { stoppable } from '../signals.js';
+import { uploadedText, writeLine } from '../tasks/submit.js';
+import { writeError, writeOut } from '../terminal.js';
+import { correctedCommand, forecastText, type Typed } from './advice.js';
+import { note, planCommand, writePlan } from './describe.js';
+
+type RehearseFlags = TaskFlags & SessionFlags & Pick<Flags, 'exclude' | 'taskLimit'>;
+
+const TAIL_LINES = 12;
+const OUTCOMES = {
+  passed: ['Passed', 'green'],
+  failed: ['Failed', 'red'],
+  unproven: ['Not proven', 'yellow'],
+} as const;
+
+/** @returns the exit code. @throws UserError */
+export async function rehearse(command: readonly string[], given: RehearseFlags): Promise<number> {
+  const { flags, notes } = rehearsedFlags(given);
+  const typed = { command, kept: [], flags: given };
+  const request = { command, fields: lineOfFlags(flags, true), folder: String(flags.workdir ?? '.') };
+  const plan = await planCommand(typed, request);
+  const python = await callersPython();
+  const folder = mkdtempSync(join(tmpdir(), 'synkti-rehearse-'));
+  // A second Ctrl-C ends the process without a `finally`.
+  process.once('exit', () => rmSync(folder, { recursive: true, force: true }));
+  const bundles = findBundles();
+  const settings = await settingsOfCommand(
+    plan.submission,
+    given,
+    { folder, variables: networkVariables(process.env) },
+    bundles,
+  );
+  writePlan(plan, 'this machine, as a rehearsal', command);
+  for (const text of [...pythonNotes(python?.version, plan.expectedPython), ...notes, ...taskNotes(plan)]) note(text);
+  // The first line only counts the files.
+  for (const sent of plan.submission.folders) writeError(uploadedText(sent, true).replace(/.*\n/, ''));
+  writeError(await forecastText(typed, plan).catch(() => ''));
+  writeLine(
+    `The program will run ${plan.task.checkpoint === null ? 'three or four' : 'four or five'} times, each time in a copy of your files. What it does elsewhere, such as sending mail, happens each time. The first run installs the packages.`,
+  );
+  if (given.dryRun === true) {
+    if (given.json) writeOut(`${JSON.stringify({ format: 1, ...plan.choices }, null, 2)}\n`);
+    writeLine('This was a dry run, so nothing was started.');
+    return 0;
+  }
+  if (plan.task.work.kind === 'container') prepareImages([plan.task.work.image], writeLine);
+  const path = process.env.PATH;
+  process.env.PATH = pathWith(python, join(folder, 'bin'), path);
+  const end = await stoppable((signal) =>
+    runSameResult({
+      settings,
+      bundles,
+      signal,
+      newScreen: () => plainScreen(process.env.SYNKTI_DEBUG === undefined ? () => {} : writeError),
+      announce: writeLine,
+      hold: async () => {},
+      chooseFolder: () => newFolder(`${plan.task.id}_rehearsal`),
+    }),
+  ).finally(() => Object.assign(process.env, { PATH: path }));
+  if (end.type === 'stopped') {
+    writeLine('Canceled. All processes have stopped.');
+    return 130;
+  }
+  if (end.type !== 'compared') {
+    const problem = end.type === 'not-deployed' ? end.problem : 'they did not become ready.';
+    writeError(`${[...end.logs, `synkti: Cannot start the nodes of the rehearsal: ${problem}`].join('\n')}\n`);
+    return 1;
+  }
+  const { facts, report } = end.report;
+  const verdict = verdictOf({ ...facts, checks: report.checks, expectsSaves: plan.expectsSaves });
+  for (const text of end.notes) writeLine(`Note: ${text}`);
+  const lease = referenceOf(facts)?.lease;
+  const advice = lease?.state === 'failed' ? await failureLines(typed, plan, lease) : fixLines(typed, verdict);
+  const passed = verdict.outcome === 'passed';
+  const { outcome, headline, notCompared } = verdict;
+  const json = { format: 1, passed, outcome, headline, advice: advice.join('\n'), notCompared, ...end.report.json };
+  const rows = [...verdict.rows, ...(end.folder === null ? [] : [['Both versions', end.folder] as const])];
+  writeOut(`${given.json ? JSON.stringify(json, null, 2) : verdictText({ ...verdict, rows }, advice, given)}\n`);
+  return passed ? 0 : 1;
+}
+
+function taskNotes({ task, submission }: RunPlan): string[] {
+  const [index] = submission.arrays.get(task.id) ?? [];
+  const member = valuesText(taskValues(task, memberId(task.id, index ?? 0)));
+  return [
+    ...(index === undefined
+      ? []
+      : [`only one task is rehearsed, the one with ${member === '' ? `the index ${index}` : member}.`]),
+    ...clusterSecretsOf([task]).map((name) => `${secretFromShell(name, process.env).note}.`),
+  ];
+}
+
+function verdictText({ outcome, headline, rows }: Verdict, advice: readonly string[], flags: SessionFlags): string {
+  const [word, color] = OUTCOMES[outcome];
+  return [
+    ...(rows.length === 0 ? [] : ['', ...rows.flatMap(([label, text]) => wrap(text, 80, label.padEnd(15)))]),
+    '',
+    wrap(`${word}: ${headline}`, 80).join('\n').replace(word, colorsOf(flags)[color](word)),
+    ...advice,
+  ].join('\n');
+}
+
+function fixLines(typed: Typed, { fix }: Verdict): string[] {
+  if (fix === null) return [];
+  const { exclude } = fix.flags ?? {};
+  const flags = fix.flags && { ...fix.flags, ...(exclude && { exclude: [typed.flags.exclude ?? [], exclude].flat() }) };
+  return [...wrap(fix.text, 80), ...(flags === undefined ? [] : [correctedCommand(typed, {}, flags)])];
+}
+
+async function failureLines(typed: Typed, plan: RunPlan, lease: Lease): Promise<string[]> {
+  const tail = readableLog(lease.tail).trimEnd().split('\n').slice(-TAIL_LINES);
+  const found = await diagnose({ ...plan, env: process.env }, lease).catch(() => null);
+  const local = {
+    ...typed,
+    flags: { ...rehearsedFlags(typed.flags).flags, rehearse: undefined, exclude: undefined, taskLimit: undefined },
+  };
+  return [
+    ...tail.map((line) => `  | ${line}`),
+    ...wrap(found?.cause ?? 'Fix that error first. To see the whole log:', 80),
+    ...(found === null ? [correctedCommand(local, {}, { local: true })] : []),
+    ...(found?.changes ? ['Run this instead:', correctedCommand(typed, found.changes)] : []),
+  ];
+}

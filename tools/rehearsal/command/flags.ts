@@ -1,0 +1,46 @@
+/** Fits the flags of `synkti run` to a rehearsal on this machine, and says what it cannot honor. Pure. */
+import { isLocalPath } from '../../../core/tasks/queue/data/data-urls.js';
+import { producerOf } from '../../../core/tasks/queue/fields.js';
+import { wrap } from '../../../core/text/format.js';
+import { shellWord } from '../../../core/text/split-command.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { flagWords, type TaskFlags } from '../../client/tasks/task-flags.js';
+
+const NOT_HONORED: readonly (readonly [names: readonly string[], reason: string])[] = [
+  [['gpus', 'gpuMemory', 'disk'], 'The program gets the hardware of this machine.'],
+  [['cluster', 'profile', 'region', 'endpoint'], 'It contacts neither AWS nor a cluster.'],
+  [['after', 'deadline', 'expected', 'priority'], 'Its task starts at once.'],
+];
+
+const textsOf = (value: unknown): string[] => [value ?? []].flat().map(String);
+
+/** @throws UserError for flags without which the rehearsal would be about another program */
+export function rehearsedFlags(given: TaskFlags): { readonly flags: TaskFlags; readonly notes: readonly string[] } {
+  const problem = findProblem(given);
+  if (problem !== null) throw new UserError(wrap(problem, 72).join('\n'));
+  const notes = NOT_HONORED.flatMap(([names, reason]) => {
+    const words = flagWords(Object.fromEntries(names.map((name) => [name, given[name]])));
+    return words.length === 0 ? [] : `a rehearsal cannot honor ${words.map(shellWord).join(' ')}. ${reason}`;
+  });
+  const dropped = NOT_HONORED.flatMap(([names]) => names.map((name) => [name, undefined]));
+  // Without its ARN, a secret comes from the shell like the others.
+  const secret = given.secret && textsOf(given.secret).map((one) => one.replace(/=arn:.*/s, ''));
+  return { flags: { ...given, ...Object.fromEntries(dropped), secret }, notes };
+}
+
+function findProblem({ continue: old, suspend, data, resultsFrom }: TaskFlags): string | null {
+  if (old !== undefined) {
+    return `A rehearsal runs the program from its start, and cannot read the task ${old}. Name the program and its flags, and leave out --continue.`;
+  }
+  if (suspend === true) {
+    return 'A rehearsal of --suspend needs root and a bundle of CRIU, so it needs a task file. See docs/suspend.md.';
+  }
+  const remote = textsOf(data).find((url) => !isLocalPath(url) && /^(s3|task):/i.test(url));
+  if (remote !== undefined) {
+    const place = producerOf(remote) === null ? 'AWS' : 'a cluster';
+    return `A rehearsal never contacts ${place}, so it needs a local sample of ${remote}. Copy a few files into a folder, and name that in its place, as in --data ./sample. The program finds it at the same place in $SYNKTI_DATA_DIR.`;
+  }
+  const [id] = textsOf(resultsFrom);
+  if (id === undefined) return null;
+  return `A rehearsal never contacts a cluster, so it needs a local sample of the results of ${id}. Copy them to their usual paths in your project, and leave out --results-from.`;
+}

@@ -1,0 +1,46 @@
+/** The settings with which `--same-result` plays the one task of `synkti run --rehearse`. */
+
+import { statePathOf } from '../../../core/tasks/queue/files/result-layers.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
+import { wallMs } from '../../../core/time.js';
+import type { Submission } from '../../client/tasks/submission.js';
+import type { Bundles } from '../bundles.js';
+import type { Flags } from '../flags.js';
+import { localNode } from '../local/machine.js';
+import type { CommandSettings } from '../same-result/settings.js';
+import { readExclusions } from '../same-result/settings.js';
+import { readSettings, type Settings } from '../settings.js';
+import { ownTasks, type TaskSettings } from '../tasks/settings.js';
+
+/** @param submission has one task or array, of which the first member runs. @throws UserError */
+export async function settingsOfCommand(
+  submission: Submission,
+  { exclude, taskLimit }: Pick<Flags, 'exclude' | 'taskLimit'>,
+  command: CommandSettings,
+  bundles: Bundles,
+): Promise<Settings> {
+  const task = submission.tasks[0] as TaskSpec;
+  const usual = await readSettings({ tasks: '1', nodes: '2', ...(taskLimit !== undefined && { taskLimit }) }, bundles);
+  const arrays = new Map([...submission.arrays].map(([id, indexes]) => [id, indexes.slice(0, 1)]));
+  const source = ownTasks({ specs: [task], arrays }, () => [{ ...task, submittedMs: wallMs(Date.now()) }], submission);
+  const { zones } = usual.location;
+  // The nodes only claim this size, so that the task gets the variables of its own request.
+  const { instanceType } = localNode(task.cpus);
+  const isExcluded = readExclusions(exclude);
+  return {
+    ...usual,
+    location: {
+      ...usual.location,
+      pools: zones.map((zone) => ({ zone, instanceType, spotPrice: 0.01, onDemandPrice: 0.1 })),
+    },
+    timings: { ...usual.timings, launchDelayMs: 0 },
+    scenario: { title: 'same result', acts: [], atStart: [], lengthMs: 0 },
+    tasks: { ...(usual.tasks as TaskSettings), ...source, isOwn: true, memoryMiB: task.memoryMiB },
+    sameResult: {
+      // Pickle writes other bytes for an equal value once it has been loaded, and the saves are numbered.
+      isExcluded: (path, field) => statePathOf(path) !== null || isExcluded(path, field),
+      hasFixedNotice: false,
+      command,
+    },
+  };
+}

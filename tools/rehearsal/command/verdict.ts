@@ -1,0 +1,193 @@
+/** Reduces the runs of `synkti run --rehearse` to one screen: what each has shown, and the one next step. Pure. */
+import { statePathOf } from '../../../core/tasks/queue/files/result-layers.js';
+import { countText } from '../../../core/text/format.js';
+import { showDuration } from '../../../core/text/values.js';
+import { type CheckResult, seconds } from '../../client/checks/checks.js';
+import { type Difference, hasDifference, withoutNumbers } from '../same-result/compare.js';
+import { type Compared, FAULTS, RUN_TEXT, runOf, type SameResultFacts, tasksOf } from '../same-result/facts.js';
+import { lengthOf } from '../same-result/moments.js';
+import { startingOver } from '../same-result/report.js';
+import { executionsOf, isEmpty, wasInterrupted } from '../tasks/own/executions.js';
+import type { OwnTask } from '../tasks/own/facts.js';
+import {
+  differenceText,
+  type Fix,
+  fixForDifferences,
+  isPrinted,
+  keepAllFiles,
+  LOSES_LINES,
+  lostFiles,
+  namesOf,
+  orExclude,
+  STARTS_OVER,
+} from './differences.js';
+
+export interface Verdict {
+  /** `unproven` means that nothing differs, but that too little was tested or compared. */
+  readonly outcome: 'passed' | 'failed' | 'unproven';
+  readonly headline: string;
+  readonly rows: readonly (readonly [label: string, text: string])[];
+  readonly notCompared: readonly string[];
+  /** After a pass, this is advice. It is null if there is none, or if the program fails by itself. */
+  readonly fix: Fix | null;
+}
+
+type Judgment = Pick<Verdict, 'outcome' | 'headline' | 'fix'>;
+
+export interface Evidence extends SameResultFacts {
+  readonly checks: readonly CheckResult[];
+  /** See `RunPlan`. */
+  readonly expectsSaves: boolean;
+}
+
+/** Logs and the records of experiment trackers have times and IDs, so no two runs have the same. */
+const RECORD = /\.log$|(^|\/)(log\.txt$|events\.out\.tfevents\.|(\.hydra|\.snakemake|wandb)\/)/;
+const LONGER = 'Rehearse with an input that takes 20 s or more, and that lets the program save several times.';
+
+const failed = (headline: string, fix: Fix | null): Judgment => ({ outcome: 'failed', headline, fix });
+const unproven = (headline: string, fix: Fix): Judgment => ({ outcome: 'unproven', headline, fix });
+const wasHit = ({ task }: Compared): boolean => executionsOf(task, []).some(wasInterrupted);
+const isText = ({ expected, actual }: Difference): boolean => expected?.isText === true && actual?.isText === true;
+
+/** The task of the run with which the others are compared. */
+export const referenceOf = ({ runs, needingSaves }: SameResultFacts): OwnTask | undefined =>
+  tasksOf(needingSaves.length > 0 ? runOf(runs, 'undisturbed') : runs[0])[0];
+
+export function verdictOf(evidence: Evidence): Verdict {
+  const { comparisons } = evidence;
+  const faulted = FAULTS.flatMap((fault) => comparisons[fault]);
+  const varying = faulted.flatMap(({ notComparable }) => notComparable).filter(({ expected }) => expected !== null);
+  const excluded = faulted.flatMap((one) => one.excluded.map((path) => ({ path })));
+  const reference = referenceOf(evidence);
+  const lengthMs = reference && lengthOf(reference);
+  const gaps = [
+    [varying, 'different in every run'],
+    [excluded.filter(({ path }) => statePathOf(path) === null), 'excluded'],
+    [excluded.filter(({ path }) => statePathOf(path) !== null), 'saved state'],
+  ] as const;
+  const gapText = gaps.flatMap(([files, why]) => (files.length === 0 ? [] : `${namesOf(files)} (${why})`)).join('; ');
+  const [notice, crash] = FAULTS.map((fault) => comparisons[fault].map(runText).join());
+  const rows: Verdict['rows'] = [
+    ['Plain run', lengthMs == null ? '' : `Done after ${seconds(lengthMs)}.`],
+    ['With saves', comparisons.undisturbed.filter(hasDifference).map(differenceText).join()],
+    [RUN_TEXT.notice.name, notice ?? ''],
+    [RUN_TEXT.crash.name, crash ?? ''],
+    ['Not compared', gapText],
+  ];
+  return {
+    ...(judgeUndisturbed(evidence) ??
+      judgeResults(evidence, faulted) ??
+      judgeProof(evidence, faulted) ??
+      pass(evidence, faulted)),
+    rows: rows.filter(([, text]) => text !== ''),
+    notCompared: [...new Set([...varying, ...excluded].map(({ path }) => path))],
+  };
+}
+
+function runText(compared: Compared): string {
+  if (hasDifference(compared)) return differenceText(compared);
+  if (!wasHit(compared)) return 'The program ended before it was interrupted.';
+  const hasResumed = executionsOf(compared.task, []).some(({ restored }) => !isEmpty(restored));
+  const equal = countText(compared.equal + compared.early.length, 'output is', 'outputs are');
+  return `${hasResumed ? 'Restarted with its checkpoint' : 'Started over'}. ${equal} the same.`;
+}
+
+function judgeUndisturbed(evidence: Evidence): Judgment | null {
+  const { runs, comparisons } = evidence;
+  if (referenceOf(evidence)?.lease?.state === 'failed')
+    return failed('the program fails even without an interruption.', null);
+  const late = runs.find(({ timeline }) => timeline.tasks?.allEndedMs === null);
+  if (late !== undefined) {
+    const limitMs = Math.ceil((late.timeline.tasks?.limitMs ?? 0) / 1_000) * 1_000;
+    const waits = FAULTS.some((fault) => fault === late.kind)
+      ? 'The resumed program may wait for something, such as its own lock file. '
+      : '';
+    return unproven(`a run did not end within ${showDuration(limitMs)}.`, {
+      text: `${waits}Rehearse with a smaller input, or allow more time:`,
+      flags: { taskLimit: showDuration(Math.min(4 * limitMs, 86_400_000)) },
+    });
+  }
+  const changed = comparisons.undisturbed.find(hasDifference);
+  if (changed === undefined) return null;
+  const text = changed.task.checkpoint?.pause
+    ? 'The program may notice its pauses, so try it without --checkpoint-pause.'
+    : 'Set the random seeds. If the result depends neither on chance nor on timing, please report this as a bug of Synkti.';
+  return failed(
+    'the results differ even without an interruption.',
+    changed.end === null ? orExclude(text, changed.different) : { text },
+  );
+}
+
+function judgeResults(evidence: Evidence, faulted: readonly Compared[]): Judgment | null {
+  const differing = faulted.filter(hasDifference);
+  if (differing.length > 0) {
+    const fix = fixForDifferences(differing, startingOver(evidence).length > 0, isText);
+    return failed('an interruption changes the results.', fix);
+  }
+  // A file with times cannot be compared, but its loss shows all the same.
+  for (const { task, notComparable } of faulted) {
+    const folder = task.checkpoint?.folder;
+    const unsaved = notComparable.filter(
+      (one) => one.expected !== null && !isPrinted(one) && !one.path.startsWith(`${folder}/`),
+    );
+    const isLost = (path: string): boolean => unsaved.some((one) => withoutNumbers(one.path) === withoutNumbers(path));
+    const lost = lostFiles(task).filter(isLost);
+    if (lost.length > 0) return failed('an interruption loses files.', keepAllFiles(lost, folder));
+    const shorter = notComparable.filter((one) => isText(one) && !isPrinted(one) && one.hasLostLines);
+    if (shorter.length > 0)
+      return failed(`an interruption loses lines of ${namesOf(shorter)}.`, orExclude(LOSES_LINES, shorter));
+  }
+  return null;
+}
+
+function judgeProof({ checks, expectsSaves }: Evidence, faulted: readonly Compared[]): Judgment | null {
+  const problems = checks.filter(({ state }) => state === 'fail');
+  if (faulted.length < FAULTS.length || !faulted.every(wasHit)) {
+    const isBusy = problems.some(({ id, tooBusy }) => tooBusy && id.startsWith('same-after'));
+    const text = isBusy ? 'This machine was too busy. Close other programs, and rehearse again.' : LONGER;
+    return unproven('the program ended before it could be interrupted.', { text });
+  }
+  const [lateSave] = problems
+    .filter(({ id }) => id === 'saves-complete' || id === 'fits-real-notice')
+    .flatMap(({ because }) => because);
+  if (expectsSaves && lateSave !== undefined) {
+    // The further sentences of these checks are about task files.
+    const cause = lateSave.replace(/^.*?execution \d+: /, '').replace(/\. [A-Z].*/s, '.');
+    return failed(cause, {
+      text: 'Write each save under another name, rename it, and then replace the marker. If the program does not save on SIGUSR1, add --notify none. The notice of a rehearsal lasts half as long as the program, so a slow save needs a longer input.',
+    });
+  }
+  const restarted = faulted.find(({ isTested }) => !isTested)?.task;
+  if (expectsSaves && restarted !== undefined) {
+    const folder = restarted.checkpoint?.folder;
+    const hasNoSave = folder !== '.' && faulted.every(({ task }) => task.checkpoints.every(isEmpty));
+    const elsewhere = { text: `${folder}/ stayed empty. If the program saves elsewhere:`, flags: { checkpoint: '.' } };
+    return unproven(
+      'the program had saved nothing, so it started over.',
+      hasNoSave ? elsewhere : { text: `Save its state regularly, for example with synkti.checkpoint. ${LONGER}` },
+    );
+  }
+  const random = faulted.flatMap(({ notComparable, withoutTimes, equal }) =>
+    notComparable.filter((one) => {
+      const hasOnlyTimes = withoutTimes.includes(one.path) || (one.unknown?.length === 0 && one.hasTimes);
+      return one.expected !== null && !hasOnlyTimes && !RECORD.test(one.path) && !(isPrinted(one) && equal > 0);
+    }),
+  );
+  if (random.length > 0) {
+    const text = 'Set the random seeds, and keep times and IDs out of the results and their names.';
+    return unproven(`two plain runs disagree on ${namesOf(random)}.`, orExclude(text, random));
+  }
+  if (faulted.every(({ equal }) => equal > 0)) return null;
+  return unproven('the program left nothing to compare.', {
+    text: 'Let it print its final result, or write it to a file that --output and --exclude leave in.',
+  });
+}
+
+function pass(evidence: Evidence, faulted: readonly Compared[]): Judgment {
+  const headline = 'the results are the same after a notice and after a crash.';
+  const hasCheckpoints = faulted.every(({ task, isTested }) => task.checkpoint !== null && isTested);
+  const text =
+    'But each interruption starts the program over, and you pay for that work again. If it can resume from its files:';
+  if (!hasCheckpoints) return { outcome: 'passed', headline, fix: { text, flags: { checkpoint: '.' } } };
+  return { outcome: 'passed', headline, fix: startingOver(evidence).length > 0 ? { text: STARTS_OVER } : null };
+}
