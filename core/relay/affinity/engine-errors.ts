@@ -16,6 +16,11 @@ const RETEST_MS = 10 * SECOND_MS;
 /** One error among this many responses does not exceed the threshold of the alarm. */
 const JUDGED_RESPONSES = 20;
 
+/** Under a light load, one node can have every prefix. A node without requests gets one after this time, or it is never judged. */
+const IDLE_MS = 60 * SECOND_MS;
+/** Such a request probably misses the cache, so at most one of this many new conversations is used for it. */
+const PROBE_SPACING = 20;
+
 interface History {
   /** Whether each of the last responses was an error. */
   readonly recent: boolean[];
@@ -33,6 +38,23 @@ function errorShare({ recent }: History): number {
 
 export class EngineErrors {
   readonly #nodes = new Map<string, History>();
+  readonly #visitedMs = new Map<string, MonoMs>();
+  #sinceProbe = 0;
+
+  visit(node: string, nowMs: MonoMs): void {
+    this.#visitedMs.set(node, nowMs);
+  }
+
+  /** Returns the node that has had no request for the longest time, if it should get this new conversation. */
+  takeIdle(nodes: readonly string[], nowMs: MonoMs): string | null {
+    if (++this.#sinceProbe < PROBE_SPACING) return null;
+    this.#sinceProbe = 0;
+    for (const node of this.#visitedMs.keys()) if (!nodes.includes(node)) this.#visitedMs.delete(node);
+    const lastMs = (node: string): number => this.#visitedMs.get(node) ?? -Number.MAX_SAFE_INTEGER;
+    const [idle = null] = nodes.filter((node) => nowMs - lastMs(node) >= IDLE_MS).sort((a, b) => lastMs(a) - lastMs(b));
+    if (idle !== null) this.visit(idle, nowMs);
+    return idle;
+  }
 
   record(node: string, status: number, nowMs: MonoMs): void {
     const history = this.#nodes.get(node) ?? { recent: [], requests: 0, errors: 0, testedMs: nowMs };

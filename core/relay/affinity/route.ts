@@ -53,7 +53,11 @@ export class Route {
     const { homes, errors } = this.#router;
     const matches = homes.matches(this.#conversation, nowMs);
     const retested = last === undefined ? errors.takeRetest(candidates, nowMs) : null;
-    const node = retested ?? this.#router.choose(this.#conversation, candidates, nowMs, matches);
+    const isNew = last === undefined && homes.of(this.#conversation) === undefined;
+    const node =
+      retested ??
+      (isNew ? errors.takeIdle(candidates, nowMs) : null) ??
+      this.#router.choose(this.#conversation, candidates, nowMs, matches);
     if (node === null) return null;
     const match = matches.get(node);
     const { prefixes: _, ...remembered } = this.#conversation;

@@ -94,6 +94,7 @@ export class Router {
   /** A node has answered a turn, for this relay or for another. */
   settle(home: Home, nowMs: MonoMs): void {
     this.homes.set(home, nowMs);
+    this.errors.visit(home.node, nowMs);
     this.#failedNodes.delete(home.key);
     this.#suspectSince.delete(home.node);
   }

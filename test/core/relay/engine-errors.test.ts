@@ -8,11 +8,11 @@ import { monoMs } from '../../../core/time.js';
 const NODES = Array.from({ length: 8 }, (_, index) => String(index));
 
 /** Returns the percentage of errors in each of four minutes, in which all requests are about known documents. */
-function reported(failureRate: (node: number, second: number) => number, perSecond = 3): number[] {
+function reported(failureRate: (node: number, second: number) => number, perSecond = 3, documents = 24): number[] {
   const [router, rng] = [new Router(crc32), seededRng('errors')];
   const ask = (second: number): void => {
     const nowMs = monoMs(1_000 * second);
-    const prompt = `${Math.floor(24 * rng.next())} ${'text '.repeat(60)}${rng.next()}`;
+    const prompt = `${Math.floor(documents * rng.next())} ${'text '.repeat(documents === 1 ? 4_000 : 60)}${rng.next()}`;
     const route = new Route(router, router.homes.conversationOf({ api: 'completion', body: { prompt }, text: prompt }));
     for (let visit = route.next(NODES, nowMs); visit !== null; visit = route.next(NODES, nowMs)) {
       const status = rng.next() < failureRate(Number(visit.node), second) ? 500 : 200;
@@ -50,4 +50,8 @@ it.each<[string, (node: number, second: number) => number, boolean[]]>([
   ['a node recovers', (node, second) => Number(node === 0 && second < 60), [true, false, false, false]],
 ])('exceeds 5%% in the right minutes if %s', (_, failureRate, expected) => {
   expect(reported(failureRate).map((percent) => percent > 5)).toEqual(expected);
+});
+
+it.each([1, 6])('finds the broken node %i although one prefix draws all requests to another', (broken) => {
+  expect(reported((node) => Number(node === broken), 3, 1).at(-1)).toBeGreaterThan(10);
 });

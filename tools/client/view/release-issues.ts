@@ -33,11 +33,15 @@ export function findReleaseIssues(view: Observed): Issue[] {
       former.templateVersion !== spec.launch.templateVersion
         ? `run: synkti update --to ${former.templateVersion} --cluster ${spec.cluster}`
         : 'the former one.';
+    const again =
+      view.rollout?.phase === 'failed'
+        ? ` If the cause was elsewhere, try it again: synkti update --again --cluster ${spec.cluster}.`
+        : '';
     const fix = former === null ? 'Deploy a corrected version.' : `Deploy a corrected version, or ${undo}`;
     return [
       issueOf(
         'version-failed',
-        `The new version has failed.${problem}${subnetsText(spec, former)}${meanwhile} ${fix}`,
+        `The new version has failed.${problem}${subnetsText(spec, former)}${meanwhile}${again} ${fix}`,
         tried,
       ),
     ];
