@@ -1,0 +1,142 @@
+import { expect, it } from 'vitest';
+import { rehearsedFlags } from '../../../../tools/rehearsal/command/flags.js';
+import { verdictOf } from '../../../../tools/rehearsal/command/verdict.js';
+import { compareResults } from '../../../../tools/rehearsal/same-result/compare.js';
+import { LAST_LINE, type Results } from '../../../../tools/rehearsal/same-result/results.js';
+import type { OwnTask } from '../../../../tools/rehearsal/tasks/own/facts.js';
+import { interrupted, undisturbed } from '../same-result/tasks.js';
+
+type Texts = Record<string, string>;
+
+const stored = (text: string) => ({
+  sha256: text,
+  bytes: text.length,
+  lines: text.split('\n').length - 1,
+  isText: !text.includes('\0'),
+});
+
+const resultsOf = (task: OwnTask, texts: Texts): Results => ({
+  tasks: [task],
+  files: new Map([[task.key, new Map(Object.entries(texts).map(([path, text]) => [path, stored(text)]))]]),
+});
+
+/** Returns the verdict as one text. */
+function judge(
+  plain: Texts,
+  faulted: Texts,
+  {
+    again = plain,
+    task = interrupted(),
+    first = undisturbed(15_000),
+    allEndedMs = 1 as number | null,
+    expectsSaves = true,
+    checks = [] as object[],
+  } = {},
+) {
+  const reader = {
+    isExcluded: () => false,
+    textOf: ({ sha256 }: { sha256: string }) => (sha256.includes('\0') ? null : sha256),
+  };
+  const compared = compareResults(
+    resultsOf(task, faulted),
+    resultsOf(first, plain),
+    resultsOf(first, again),
+    reader,
+  ).map((one) => ({ ...one, firstDifference: null }));
+  const runs = Object.entries({ plain: first, undisturbed: first, notice: task, crash: task }).map(([kind, one]) => ({
+    kind,
+    timeline: { events: [], tasks: { allEndedMs, limitMs: 60_000, own: { tasks: [one] } } },
+  }));
+  const comparisons = { undisturbed: [], notice: compared, crash: compared };
+  const { outcome, headline, fix, notCompared } = verdictOf({
+    runs,
+    comparisons,
+    needingSaves: [],
+    checks,
+    expectsSaves,
+  } as never);
+  return `${outcome}: ${headline} ${fix?.text ?? ''} ${JSON.stringify(fix?.flags ?? {})} not compared: ${notCompared}`;
+}
+
+const withLease = (task: OwnTask, change: object): OwnTask => ({
+  ...task,
+  lease: { ...task.lease, ...change } as never,
+});
+
+function losing(...paths: string[]): OwnTask {
+  const task = interrupted();
+  const attempts = task.lease?.attempts.map((one) => ({
+    ...one,
+    checkpoints: {},
+    filesAtRisk: { files: paths.length, paths },
+  }));
+  return withLease(task, { attempts, checkpoint: { bytes: 1 } });
+}
+
+const MODEL = { model: '\0a' };
+const varying = (path: string, options = {}) =>
+  judge({ ...MODEL, [path]: '\0x' }, { ...MODEL, [path]: '\0y' }, { again: { ...MODEL, [path]: '\0z' }, ...options });
+
+it('passes equal results, and names the logs that it could not compare', () => {
+  expect(judge(MODEL, MODEL)).toMatch(/^passed.*crash\. {2}\{\}/);
+  for (const path of ['train.log', 'runs/events.out.tfevents.1', LAST_LINE])
+    expect(varying(path)).toMatch(/^passed.*not compared: ./);
+});
+
+it('proves nothing if a result differs in every run, or if there is none', () => {
+  expect(varying('best.pt')).toMatch(/^unproven.*random seeds.*"exclude":\["best.pt"\]/);
+  expect(judge({}, {})).toMatch(/^unproven.*nothing to compare/);
+  expect(judge(MODEL, MODEL, { task: undisturbed(15_000) })).toMatch(/^unproven.*ended before/);
+  expect(judge(MODEL, MODEL, { allEndedMs: null })).toMatch(/^unproven.*within 1m.*"taskLimit":"4m"/);
+});
+
+it('fails if a file that cannot be compared was lost, or has lost lines', () => {
+  expect(varying('train.log', { task: losing('train.log') })).toMatch(/^failed.*loses files.*"checkpoint":"\."/);
+  expect(varying('train.log', { task: losing('model') })).toMatch(/^passed/);
+  const log = (text: string) => ({ ...MODEL, 'a.log': text });
+  expect(judge(log('a\nb\n'), log('c\n'), { again: log('d\ne\n') })).toMatch(/^failed.*loses lines of a.log/);
+});
+
+it.each([
+  [{ 'a.csv': '1\n1\n2\n', ...MODEL }, 'extra lines in a.csv'],
+  [{ 'a.csv': '2\n', ...MODEL }, 'Lines are missing from a.csv'],
+  [{ 'a.csv': '1\n2\n', model: '\0\n' }, 'For model, the checkpoint probably lacks'],
+  [{ 'a.csv': '1\n2\n' }, 'Write model before the save'],
+])('names the cause of %j', (faulted, cause) => {
+  const plain = { 'a.csv': '1\n2\n', ...MODEL };
+  expect(judge(plain, faulted)).toMatch(new RegExp(`^failed.*${cause}`));
+  expect(judge(plain, faulted, { task: losing('a.csv') })).toMatch(/^failed.*without a.csv.*"checkpoint":"\."/);
+});
+
+it('tells a failure of the plain run from one after a restart, and from a save that was cut short', () => {
+  expect(judge({}, {}, { first: withLease(undisturbed(15_000), { state: 'failed' }) })).toMatch(
+    /^failed.*even without/,
+  );
+  expect(judge(MODEL, MODEL, { task: withLease(interrupted(), { state: 'failed' }) })).toMatch(
+    /^failed.*when it starts again/,
+  );
+  const checks = [
+    {
+      id: 'saves-complete',
+      state: 'fail',
+      because: ['With a notice: a.1, execution 1: it was killed. Raise stopTimeout.'],
+    },
+  ];
+  expect(judge(MODEL, MODEL, { checks })).toMatch(/^failed: it was killed\. Write/);
+});
+
+it('accepts a new start only from a program that was not meant to save', () => {
+  const task = { ...interrupted(), checkpoints: [] };
+  expect(judge(MODEL, MODEL, { task })).toMatch(/^unproven.*stayed empty/);
+  expect(judge(MODEL, MODEL, { task, expectsSaves: false })).toMatch(/^passed.*starts the program over/);
+});
+
+it('names the flags that it cannot honor, and refuses what needs a cluster', () => {
+  const { flags, notes } = rehearsedFlags({ gpus: 'L4:1', cpus: '8', secret: ['A=arn:aws:x'], data: ['./a'] });
+  expect(flags).toEqual({ cpus: '8', secret: ['A'], data: ['./a'] });
+  expect(notes).toEqual([expect.stringContaining('cannot honor --gpus L4:1.')]);
+  for (const given of [{ data: ['s3://a/b'] }, { data: ['task:a'] }, { resultsFrom: ['a'] }])
+    expect(() => rehearsedFlags(given)).toThrow(/local\ssample/);
+  for (const given of [{ continue: 'a' }, { suspend: true }])
+    expect(() => rehearsedFlags(given)).toThrow(`--${Object.keys(given)}`);
+});
