@@ -46,6 +46,7 @@ const LONGER = 'Rehearse with an input that takes 20 s or more, and that lets th
 
 const failed = (headline: string, fix: Fix | null): Judgment => ({ outcome: 'failed', headline, fix });
 const unproven = (headline: string, fix: Fix): Judgment => ({ outcome: 'unproven', headline, fix });
+const BUSY = unproven('this machine was too busy.', { text: 'Close other programs, and rehearse again.' });
 const wasHit = ({ task }: Compared): boolean => executionsOf(task, []).some(wasInterrupted);
 const isText = ({ expected, actual }: Difference): boolean => expected?.isText === true && actual?.isText === true;
 
@@ -141,20 +142,22 @@ function judgeResults(evidence: Evidence, faulted: readonly Compared[]): Judgmen
 }
 
 function judgeProof({ checks, expectsSaves }: Evidence, faulted: readonly Compared[]): Judgment | null {
-  const problems = checks.filter(({ state }) => state === 'fail');
-  if (faulted.length < FAULTS.length || !faulted.every(wasHit)) {
-    const isBusy = problems.some(({ id, tooBusy }) => tooBusy && id.startsWith('same-after'));
-    const text = isBusy ? 'This machine was too busy. Close other programs, and rehearse again.' : LONGER;
-    return unproven('the program ended before it could be interrupted.', { text });
+  const problems = checks.filter(
+    ({ id, state }) => state === 'fail' && /^(same-after|saves-complete|fits-real)/.test(id),
+  );
+  if (problems.some(({ tooBusy }) => tooBusy) && !faulted.every(({ isTested }) => isTested)) {
+    return BUSY;
   }
-  const [lateSave] = problems
-    .filter(({ id }) => id === 'saves-complete' || id === 'fits-real-notice')
-    .flatMap(({ because }) => because);
+  if (faulted.length < FAULTS.length || !faulted.every(wasHit)) {
+    return unproven('the program ended before it could be interrupted.', { text: LONGER });
+  }
+  const lateSave = problems.find(({ id }) => !id.startsWith('same-after'));
+  if (expectsSaves && lateSave?.tooBusy) return BUSY;
   if (expectsSaves && lateSave !== undefined) {
     // The further sentences of these checks are about task files.
-    const cause = lateSave.replace(/^.*?execution \d+: /, '').replace(/\. [A-Z].*/s, '.');
+    const cause = (lateSave.because[0] ?? '').replace(/^.*?execution \d+: /, '').replace(/\. [A-Z].*/s, '.');
     return failed(cause, {
-      text: 'Write each save under another name, rename it, and then replace the marker. If the program does not save on SIGUSR1, add --notify none. The notice of a rehearsal lasts half as long as the program, so a slow save needs a longer input.',
+      text: 'Write each save under another name, rename it, and then replace the marker. If the program does not save on SIGUSR1, add --notify none. If the save is slow, make the checkpoint smaller.',
     });
   }
   const restarted = faulted.find(({ isTested }) => !isTested)?.task;

@@ -50,12 +50,12 @@ export const lengthOf = (task: OwnTask): number | null =>
 
 /**
  * @param tasks those of the undisturbed run
- * @param notice the limits for the length of a notice
+ * @param notice the limits for the length of a notice. With `prefersMax`, nothing waits for its end, so a save gets all of it
  */
 export function targetsOf(
   tasks: readonly OwnTask[],
   fault: Fault,
-  notice: { readonly minMs: number; readonly maxMs: number },
+  notice: { readonly minMs: number; readonly maxMs: number; readonly prefersMax?: boolean },
 ): Target[] {
   return tasks.flatMap((task): Target[] => {
     const { key, checkpoint, line, lowestProgress, checkpoints } = task;
@@ -64,7 +64,8 @@ export function targetsOf(
     // A node lets a task finish if it knows that the task will end within the notice. Each task ends with a progress of 1.
     const mayFinish = line.hasExpectedTime || [...lowestProgress.values()].some((share) => share < 1);
     const wantedS = Math.floor((NOTICE_SHARE[mayFinish ? 'mayFinish' : 'other'] * lengthMs) / SECOND_MS);
-    const noticeMs = Math.max(notice.minMs, Math.min(notice.maxMs, wantedS * SECOND_MS));
+    const isWhole = notice.prefersMax === true && checkpoint !== null && !mayFinish;
+    const noticeMs = isWhole ? notice.maxMs : Math.max(notice.minMs, Math.min(notice.maxMs, wantedS * SECOND_MS));
     const marginMs = fault === 'crash' ? 0 : mayFinish ? noticeMs : NOTICE_DELAY_MS;
     // The margin moves a notice forward, because a task that finishes in spite of it would test no save.
     const at = (share: number): number =>

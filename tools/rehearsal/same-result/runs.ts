@@ -163,7 +163,11 @@ class Runs {
     const plain = new Map(this.#tasksOf('plain').map((task) => [task.key, task]));
     const withOwnInterval = (task: OwnTask): OwnTask =>
       (plain.get(task.key)?.checkpoint?.intervalMs ?? 0) > (lengthOf(task) ?? 0) ? { ...task, checkpoints: [] } : task;
-    return targetsOf(this.#tasksOf('undisturbed').map(withOwnInterval), fault, { minMs: timings.noticeMs, maxMs });
+    return targetsOf(this.#tasksOf('undisturbed').map(withOwnInterval), fault, {
+      minMs: timings.noticeMs,
+      maxMs,
+      prefersMax: sameResult?.command !== undefined,
+    });
   }
 
   async #repeatIfNeeded(): Promise<void> {

@@ -123,6 +123,7 @@ it('tells a failure of the plain run from one after a restart, and from a save t
     },
   ];
   expect(judge(MODEL, MODEL, { checks })).toMatch(/^failed: it was killed\. Write/);
+  expect(judge(MODEL, MODEL, { checks: [{ ...checks[0], tooBusy: true }] })).toMatch(/^unproven.*too busy/);
 });
 
 it('accepts a new start only from a program that was not meant to save', () => {
