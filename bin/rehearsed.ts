@@ -1,10 +1,10 @@
 /**
  * The app whose stack `synkti rehearse` deploys, unless the user has one. The build synthesizes it, so users need no CDK.
- * `tools/rehearsal/stack/default-stack.ts` edits the template for each rehearsal. The second stack is that of `--local`.
+ * `tools/rehearsal/stack/default-stack.ts` edits the template for each rehearsal.
  */
 import { App, DefaultStackSynthesizer, aws_ec2 as ec2, aws_iam as iam, RemovalPolicy, Stack } from 'aws-cdk-lib';
 import { SynktiCluster, Workload } from '../lib/index.js';
-import { ALL_ZONES, CLUSTER, LOCAL_STACK, STACK, subnetOf, TYPES } from '../tools/rehearsal/pools.js';
+import { ALL_ZONES, CLUSTER, STACK, subnetOf, TYPES } from '../tools/rehearsal/pools.js';
 
 /** @param outdir receives the template and the asset manifest, which names the bundles in `dist` */
 export function synthesizeRehearsed(outdir: string): void {
@@ -26,13 +26,6 @@ export function synthesizeRehearsed(outdir: string): void {
       resources: ['*'],
     }),
   );
-  const local = stackIn(app, LOCAL_STACK);
-  new SynktiCluster(local.stack, 'Cluster', {
-    vpc: local.vpc,
-    clusterName: 'local',
-    capacity: { desired: 1, instanceTypes: [new ec2.InstanceType('m7g.large')] },
-    workload: Workload.tasks({ containers: false, chunkedCheckpoints: true, inspection: true }),
-  });
   app.synth();
 }
 

@@ -77,7 +77,7 @@ interface Group {
 
 const groups: readonly Group[] = [
   {
-    entry: ['bin/synkti.ts', 'tools/rehearsal/local/main.ts', 'tools/cli/python/main.ts'],
+    entry: ['bin/synkti.ts', 'tools/local/main.ts', 'tools/cli/python/main.ts'],
     out: ['synkti.mjs', 'local-cluster.mjs', 'python-bridge.mjs'],
     // Split into chunks, so that each command loads only its own code.
     options: {

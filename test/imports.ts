@@ -120,11 +120,17 @@ const RULES: Readonly<Record<string, Rule>> = {
     instead:
       'tools/emulator/ contains nothing specific to Synkti: it may import only the general files that its rule lists.',
   },
-  'tools/rehearsal': {
-    may: ['core', 'aws', 'tools/client', 'tools/embedded', 'tools/files', 'tools/emulator/index.ts'],
+  'tools/local': {
+    may: ['core', 'aws', 'tools/client', 'tools/emulator/parts.ts'],
     packages: true,
     instead:
-      'tools/rehearsal/ may import core/, aws/, tools/client/, tools/embedded/, tools/files/, and tools/emulator/index.ts.',
+      'tools/local/ may import core/, aws/, tools/client/, and tools/emulator/parts.ts: it loads no whole emulator.',
+  },
+  'tools/rehearsal': {
+    may: ['core', 'aws', 'tools/client', 'tools/embedded', 'tools/files', 'tools/local', 'tools/emulator/index.ts'],
+    packages: true,
+    instead:
+      'tools/rehearsal/ may import core/, aws/, tools/client/, tools/embedded/, tools/files/, tools/local/, and tools/emulator/index.ts.',
   },
   'tools/cli': {
     may: ['core', 'aws', 'tools/client', 'tools/files', 'tools/rehearsal', 'tools/sim'],

@@ -139,3 +139,6 @@ export const taskCapacity = ({ vCpus, memoryMiB, gpus, gpuMemoryMiB }: InstanceS
 /** Estimates the hourly On-Demand price in dollars. It only ranks sizes: EC2 chooses among types by real prices. */
 export const estimatedPrice = ({ vCpus, memoryMiB, gpuMemoryMiB }: InstanceSize): number =>
   0.034 * vCpus + (0.0036 * memoryMiB + 0.03 * gpuMemoryMiB) / 1024;
+
+/** True for the node of the local cluster, which is the user's own machine. */
+export const isLocalType = (instanceType = ''): boolean => instanceType.startsWith('local.');

@@ -1,4 +1,4 @@
-/** The entry point of the AWS emulator. Other folders import only this file. */
+/** The entry point of the AWS emulator. Other folders import only this file, or parts.ts. */
 
 export { unzip } from '../../aws/zip.js';
 export { AddressError } from './address.js';

@@ -12,8 +12,6 @@ export interface PoolSettings {
 /** The cluster that a rehearsal deploys, and its stack. */
 export const CLUSTER = 'rehearsal';
 export const STACK = 'SynktiRehearsal';
-/** The stack of `--local`. */
-export const LOCAL_STACK = 'SynktiLocal';
 /** Each stack has a subnet in each of these zones. */
 export const ALL_ZONES = [...'abcdef'].map((letter) => `us-east-1${letter}`);
 

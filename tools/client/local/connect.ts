@@ -1,4 +1,4 @@
-/** Connects a command to the local cluster, and starts its process if none runs: see tools/rehearsal/local. */
+/** Connects a command to the local cluster, and starts its process if none runs: see tools/local. */
 import { spawn } from 'node:child_process';
 import { chmodSync, closeSync, mkdirSync, openSync } from 'node:fs';
 import { createConnection } from 'node:net';

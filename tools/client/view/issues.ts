@@ -2,6 +2,7 @@
 
 import { slotLabel } from '../../../core/cloud/slot-generation.js';
 import { PAUSED_REBALANCE, STOPPED_UPDATE } from '../../../core/cloud/tags.js';
+import { isLocalType } from '../../../core/hardware/instance-sizes.js';
 import { surgeOf } from '../../../core/release/surge.js';
 import { neededAfterLoss, poolName, possibleLossesOf } from '../../../core/safety/check.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
@@ -192,7 +193,7 @@ function capacity(view: Observed): Issue[] {
   }
   if (!usesSpot(spec)) return found;
   const wanted = pools.filter((pool) => pool.wanted);
-  if (wanted.length < FEW_POOLS) {
+  if (wanted.length < FEW_POOLS && !isLocalType(wanted[0]?.instanceType)) {
     const zones = countText(new Set(wanted.map(({ zone }) => zone)).size, 'zone');
     const types = countText(new Set(wanted.map(({ instanceType }) => instanceType)).size, 'instance type');
     const text = `The spec has only ${countText(wanted.length, 'capacity pool')} (${types}, ${zones}), so a capacity shortage can leave slots empty.`;

@@ -41,9 +41,27 @@ const RUN_MS = 3_600_000;
 const documentVersion = supported('$LATEST', '$DEFAULT').optional();
 const instanceId = z.string().regex(/^i-[0-9a-f]{8,17}$/);
 
-/** SSM's documents and Run Command. */
-export function commandActions(documents: Documents, host: CommandHost): Readonly<Record<string, JsonAction>> {
-  const { clock, model } = host.run;
+/** The instances on which commands run. */
+interface CommandTargets {
+  isManaged(instanceId: string): boolean;
+  withTags(tags: Readonly<Record<string, readonly string[]>>): readonly string[];
+  /** Returns null if the instance is unreachable. */
+  run(instanceId: string, script: string, timeoutMs: number): Promise<ShellResult | null>;
+}
+
+/** SSM's documents and Run Command, for the instances of an emulator. */
+export const commandActions = (documents: Documents, host: CommandHost): Readonly<Record<string, JsonAction>> =>
+  commandActionsOn(documents, host.run.clock, {
+    isManaged: (id) => isManaged(host, id),
+    withTags: (tags) => instancesWith(host.run.model, tags),
+    run: (id, script, timeoutMs) => runOn(host, id, script, timeoutMs),
+  });
+
+export function commandActionsOn(
+  documents: Documents,
+  clock: Run['clock'],
+  targets: CommandTargets,
+): Readonly<Record<string, JsonAction>> {
   const commands = new Map<string, Command>();
   const send = (document: Document, ids: readonly string[], comment: string, filled: FilledDocument): Command => {
     const command: Command = {
@@ -60,7 +78,7 @@ export function commandActions(documents: Documents, host: CommandHost): Readonl
     }
     for (const invocation of command.invocations) {
       invocation.status = 'InProgress';
-      void runOn(host, invocation.instanceId, filled).then((result) => {
+      void targets.run(invocation.instanceId, filled.script, filled.timeoutMs ?? RUN_MS).then((result) => {
         invocation.result = result;
         invocation.status = statusOf(result);
         invocation.endedMs = clock.wall();
@@ -96,12 +114,12 @@ export function commandActions(documents: Documents, host: CommandHost): Readonl
           else if (Key.startsWith('tag:')) tags[Key.slice(4)] = Values;
           else throw unsupportedValue('Targets', Key, ['InstanceIds', 'tag:<key>']);
         }
-        const bad = [...ids].find((id) => !isManaged(host, id));
+        const bad = [...ids].find((id) => !targets.isManaged(id));
         if (bad !== undefined) {
           throw new AwsError('InvalidInstanceId', 'Instances not in a valid state for account');
         }
         if (Object.keys(tags).length > 0) {
-          for (const id of instancesWith(model, tags)) if (isManaged(host, id)) ids.add(id);
+          for (const id of targets.withTags(tags)) if (targets.isManaged(id)) ids.add(id);
         }
         const command = send(document, [...ids], input.Comment, filled);
         return { Command: commandOut(command) };
@@ -143,10 +161,11 @@ export function commandActions(documents: Documents, host: CommandHost): Readonl
 async function runOn(
   { run, instances }: CommandHost,
   instanceId: string,
-  { script, timeoutMs }: FilledDocument,
+  script: string,
+  timeoutMs: number,
 ): Promise<ShellResult | null> {
   const machine = run.network.isDisconnected(instanceId) ? undefined : instances.machines?.get(instanceId);
-  return (await machine?.shell(script, timeoutMs ?? RUN_MS, () => instances.release(instanceId))) ?? null;
+  return (await machine?.shell(script, timeoutMs, () => instances.release(instanceId))) ?? null;
 }
 
 /**

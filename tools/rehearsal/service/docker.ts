@@ -1,22 +1,11 @@
 import { type SpawnSyncReturns, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { UserError } from '../../../core/text/user-error.js';
-import type { ContainerEngine } from '../../emulator/index.js';
+import { findEngine } from '../../local/docker.js';
 
-/** Label of the containers of agents that share an engine. */
-const OWNER_LABEL = 'synkti.owner';
-
-/**
- * The Docker engine of this computer, as the `docker` command finds it: from DOCKER_HOST, or the current context.
- * Undefined: there is none, or it runs on another computer.
- */
-export function findEngine(): ContainerEngine | undefined {
-  const { stdout } = docker('context', 'inspect', '--format', '{{.Endpoints.docker.Host}}');
-  const socket = /^unix:\/\/(\/.+)$/.exec((stdout ?? '').trim())?.[1];
-  return socket !== undefined && existsSync(socket) ? { socket, label: OWNER_LABEL } : undefined;
-}
+export { findEngine };
 
 /**
  * Checks the engine, and builds or pulls images that it lacks.

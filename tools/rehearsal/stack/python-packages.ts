@@ -6,11 +6,9 @@
  * The default AMIs have a few packages for their own tools, such as cloud-init. AWS promises none of them, so this
  * assumes that they have none.
  */
-import { spawnSync } from 'node:child_process';
-import { existsSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { EMPTY_PYTHON, PYTHON } from '../../../core/tasks/rules.js';
 import { idOf, isObject, type Json, type JsonObject } from '../../emulator/index.js';
+import { createEmptyPython, hasPython } from '../../local/empty-python.js';
 import { listOf, specIn } from './places.js';
 
 /** The parameters that lib/machine.ts reads. The emulator derives the ID of an AMI from the name of its parameter. */
@@ -57,38 +55,10 @@ export function withNodePackages(
     const selected = /^3\.\d+$/.exec(String(environment[PYTHON]))?.[0];
     const folder = reason === null ? createEmptyPython(runDir, selected) : null;
     if (folder !== null) return { ...queue, environment: { ...environment, [EMPTY_PYTHON]: folder } };
-    if (python('python3', '--version') !== null) {
+    if (hasPython()) {
       changes.push(`${LOCAL_PACKAGES}, ${reason ?? 'because it lacks the module venv. Real nodes lack them'}.`);
     }
     return queue;
   });
   return { value: JSON.stringify({ ...spec, workloads }), changes };
-}
-
-/** Returns what the program has printed. Null: it failed. */
-function python(program: string, ...args: readonly string[]): string | null {
-  const { stdout, status } = spawnSync(program, args, { encoding: 'utf8', timeout: 30_000 });
-  return status === 0 ? stdout : null;
-}
-
-/** Without the current folder, in which a user's file can have the name of a standard module. */
-const LIST_COMMANDS =
-  'import sys; sys.path.pop(0); import importlib.metadata as m; print(*(e.name for d in m.distributions() for e in d.entry_points if e.group == "console_scripts"))';
-
-/** Returns the folder with the commands. Null: this machine cannot create it. */
-function createEmptyPython(runDir: string, selected: string | undefined): string | null {
-  const root = join(runDir, `python${selected ?? ''}`);
-  const folder = join(root, 'bin');
-  if (existsSync(join(folder, 'pip'))) return folder;
-  const programs = [...(selected === undefined ? [] : [`python${selected}`]), 'python3'];
-  if (!programs.some((program) => python(program, '-I', '-m', 'venv', '--without-pip', root) !== null)) return null;
-  // A command of a package, such as torchrun, names its interpreter in its first line, so it must be hidden too.
-  const listed = (python('python3', '-c', LIST_COMMANDS) ?? '').split(/\s+/);
-  const isOfSystem = (name: string): boolean =>
-    name === 'aws' || [folder, '/usr/bin', '/bin'].some((one) => existsSync(join(one, name)));
-  for (const name of [...listed.filter((one) => /^\w[\w.-]*$/.test(one) && !isOfSystem(one)), 'pip3', 'pip']) {
-    const text = `${name}: not found. Real nodes lack the Python packages of this machine. Install them in the setup of the task.`;
-    writeFileSync(join(folder, name), `#!/bin/sh\necho '${text}' >&2\nexit 127\n`, { mode: 0o755 });
-  }
-  return folder;
 }

@@ -5,12 +5,14 @@ import { createConnection, createServer, type Server, type Socket } from 'node:n
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { VERSION } from '../../../aws/version.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { SECOND_MS } from '../../../core/units.js';
-import type { Greeting, LocalFiles, RunningCluster } from '../../client/local/place.js';
+import { VERSION } from '../../aws/version.js';
+import { messageOf } from '../../core/text/error-message.js';
+import { SECOND_MS } from '../../core/units.js';
+import type { Greeting, LocalFiles, RunningCluster } from '../client/local/place.js';
 
 export interface LocalCluster extends Pick<RunningCluster, 'endpoint' | 'python'> {
+  /** Aborts if the cluster has lost its node and cannot start another one. */
+  readonly failed?: AbortSignal;
   hasOpenTasks(): Promise<boolean>;
   stop(): Promise<void>;
 }
@@ -55,6 +57,7 @@ export async function serveLocal({ files, idleMs, signal, start }: ServeOptions)
   });
   try {
     const cluster = await starting;
+    cluster.failed?.addEventListener('abort', () => asked.abort());
     // A user who deletes the folder could never reach this process again.
     const { ino } = statSync(files.socket);
     while (!ending.aborted && statSync(files.socket, { throwIfNoEntry: false })?.ino === ino) {

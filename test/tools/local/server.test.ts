@@ -3,11 +3,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { completeCommands } from '../../../../tools/client/cluster/suggestions.js';
-import { connectLocal, openLocal, reasonToRestart } from '../../../../tools/client/local/connect.js';
-import { type Interpreter, localFiles } from '../../../../tools/client/local/place.js';
-import { localNode, pathWith } from '../../../../tools/rehearsal/local/machine.js';
-import { serveLocal } from '../../../../tools/rehearsal/local/server.js';
+import { completeCommands } from '../../../tools/client/cluster/suggestions.js';
+import { connectLocal, openLocal, reasonToRestart } from '../../../tools/client/local/connect.js';
+import { localNode, pathWith } from '../../../tools/client/local/machine.js';
+import { type Interpreter, localFiles } from '../../../tools/client/local/place.js';
+import { serveLocal } from '../../../tools/local/server.js';
 
 function setUp(python: Interpreter | null = null) {
   const home = mkdtempSync(join(tmpdir(), 'synkti-'));

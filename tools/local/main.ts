@@ -1,9 +1,8 @@
 /** The process of the local cluster. The first command with `--local` starts it, with its Python as the argument. */
-import { HOUR_MS } from '../../../core/units.js';
-import { localFiles } from '../../client/local/place.js';
+import { HOUR_MS } from '../../core/units.js';
+import { localFiles } from '../client/local/place.js';
 import { serveLocal } from './server.js';
 
-process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = 'true';
 const ending = new AbortController();
 for (const name of ['SIGTERM', 'SIGINT', 'SIGHUP']) process.on(name, () => ending.abort());
 const files = localFiles();
@@ -11,7 +10,7 @@ await serveLocal({
   files,
   idleMs: HOUR_MS,
   signal: ending.signal,
-  // The emulator takes a while to load, and a process that finds another one does not need it.
+  // The services take a while to load, and a process that finds another one does not need them.
   start: async () => (await import('./cluster.js')).startCluster(files, JSON.parse(process.argv[2] ?? 'null')),
 });
 process.exit();

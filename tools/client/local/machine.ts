@@ -1,12 +1,11 @@
 /** What the one node of the local cluster gets from this machine. */
 import { spawnSync } from 'node:child_process';
-import { createHash } from 'node:crypto';
-import { existsSync, lstatSync, mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
-import { availableParallelism, tmpdir, totalmem } from 'node:os';
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { availableParallelism, totalmem } from 'node:os';
 import { delimiter, isAbsolute, join } from 'node:path';
 import { shellWord } from '../../../core/text/split-command.js';
 import { MIB } from '../../../core/units.js';
-import type { Interpreter, LocalFiles } from '../../client/local/place.js';
+import type { Interpreter } from './place.js';
 
 export interface LocalNode {
   readonly instanceType: string;
@@ -53,16 +52,4 @@ export function pathWith(python: Interpreter | null, folder: string, path = ''):
     writeFileSync(join(folder, name), `#!/bin/sh\nexec ${shellWord(python.path)} "$@"\n`, { mode: 0o755 });
   }
   return [folder, ...kept].join(delimiter);
-}
-
-/**
- * Returns the folder in which tasks run. It keeps its name, because checkpoints can contain paths. It is outside of the home
- * folder, because programs such as uv and pytest take settings from the folders above them.
- */
-export function scratchFolder({ folder }: LocalFiles): string {
-  const path = join(tmpdir(), `synkti-local-${createHash('sha256').update(folder).digest('hex').slice(0, 8)}`);
-  if (lstatSync(path, { throwIfNoEntry: false }) === undefined) mkdirSync(path, { mode: 0o700 });
-  const found = lstatSync(path);
-  // Another user can have taken the name.
-  return found.isDirectory() && found.uid === process.getuid?.() ? path : mkdtempSync(`${path}-`);
 }
