@@ -1,4 +1,4 @@
-import { appendFileSync, mkdtempSync, readdirSync, rmSync, truncateSync } from 'node:fs';
+import { appendFileSync, mkdtempSync, readdirSync, rmSync, statSync, truncateSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -35,4 +35,19 @@ it('restores the last version of each whole object below the prefix', async () =
   expect(objects.get('t/b')).toMatchObject({ etag: 'new', modifiedMs: 7, size: 3, blobs: [{ users: 2 }] });
   expect(String(await loadBlobs(objects.get('t/a')?.blobs ?? []))).toBe('new');
   expect(readdirSync(blobsFolder(durable))).toHaveLength(1);
+});
+
+it('stays small while an object is rewritten, and keeps a line that is longer than one read', () => {
+  const durable = { directory: mkdtempSync(join(tmpdir(), 'synkti-')), bucket: 'kept', prefix: '' };
+  onTestFinished(() => rmSync(durable.directory, { recursive: true }));
+  const journal = new FileJournal(durable);
+  const put = (key: string, etag: string, modifiedMs = 0) =>
+    journal.put('kept', { key, etag, modifiedMs, size: 0, blobs: [], headers: {}, checksum: null });
+  put('result', 'first');
+  for (let time = 1; time <= 200; time++) put('lease', 'x'.repeat(10_000), time);
+  expect(statSync(join(durable.directory, 'journal.jsonl')).size).toBeLessThan(300_000);
+  const long = '€'.repeat(1_200_000);
+  put('long', long);
+  const [result, lease, last] = new FileJournal(durable).take('kept');
+  expect([result?.etag, lease?.modifiedMs, last?.etag === long]).toEqual(['first', 200, true]);
 });
