@@ -7,6 +7,7 @@
 import type { Store } from '../../aws/store.js';
 import type { NodeView } from '../../core/cloud/calls.js';
 import type { Address, WorkloadHealth } from '../../core/gossip/member.js';
+import { isLocalType } from '../../core/hardware/instance-sizes.js';
 import type { RunningTask } from '../../core/node/port.js';
 import { sourceOf } from '../../core/tasks/queue/continuation/continuation.js';
 import { taskKey } from '../../core/tasks/queue/task.js';
@@ -15,7 +16,7 @@ import type { PeerMessage, WorkerEffect, WorkerEvent } from '../../core/tasks/wo
 import type { WorkerSummary } from '../../core/tasks/worker/summary.js';
 import { messageOf } from '../../core/text/error-message.js';
 import type { Context } from '../../core/time.js';
-import { SECOND_MS } from '../../core/units.js';
+import { HOUR_MS, SECOND_MS } from '../../core/units.js';
 import { EventLoop } from '../base/event-loop.js';
 import type { TransferProcesses } from '../transfer/processes.js';
 import { createMeters } from './bucket/bandwidth.js';
@@ -108,6 +109,11 @@ export class TasksHost {
       onEvicted: (folder) => log('info', 'data-evicted', { folder }),
       freeUpOtherSpace: images.freeUpSpace,
     });
+    // A node in AWS may fill its disk, but the user needs this one for other things too.
+    if (isLocalType(options.environment.SYNKTI_INSTANCE_TYPE)) {
+      const onError = (error: unknown): void => log('warn', 'task-folders-not-deleted', { why: messageOf(error) });
+      setInterval(() => cache.evictUnused().catch(onError), HOUR_MS).unref();
+    }
     const uploader = createUploader(transfer, meters.uploads, options.jobs);
     const downloader = createDownloader(transfer, meters.downloads, options.jobs);
     const onEvent = (event: WorkerEvent): void => this.push(event);

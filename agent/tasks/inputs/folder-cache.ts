@@ -6,6 +6,7 @@
  * folder itself has its final path from the start, because programs that a setup installs can embed that path.
  */
 import { createHash } from 'node:crypto';
+import { existsSync, renameSync } from 'node:fs';
 import { mkdir, readdir, rm, stat, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invariant } from '../../../core/invariant.js';
@@ -48,6 +49,8 @@ export function createFolderCache(options: FolderCacheOptions) {
   const referenceCounts = new Map<string, number>();
   const pendingFills = new Map<string, PendingFill>();
   const pendingEvictions = new Map<string, Promise<void>>();
+  /** The folders that no task has used since the last call of `evictUnused`. */
+  const unused = new Set<string>();
 
   /** The mode lets a task read its own folders, but not list the others. */
   const createRoot = () => mkdir(root, { recursive: true, mode: 0o711 });
@@ -56,14 +59,18 @@ export function createFolderCache(options: FolderCacheOptions) {
   async function evict(bytes: number): Promise<void> {
     for (const { name, path } of await listEvictionCandidates(root)) {
       if (!isLowOnSpace(await space(), bytes)) return;
-      if (referenceCounts.has(name)) continue;
-      // The candidate may be a `.part` folder. Deleting that first would make the incomplete folder look complete.
-      const eviction = removeFolder(join(root, name)).then(() => removeFolder(path));
-      pendingEvictions.set(name, eviction);
-      await eviction.finally(() => pendingEvictions.delete(name));
-      onEvicted(path);
+      if (pendingEvictions.has(name)) await pendingEvictions.get(name);
+      else if (!referenceCounts.has(name)) await evictOne(name, path);
     }
     await freeUpOtherSpace(bytes);
+  }
+
+  async function evictOne(name: string, path: string): Promise<void> {
+    // The candidate may be a `.part` folder. Deleting that first would make the incomplete folder look complete.
+    const eviction = removeFolder(join(root, name)).then(() => removeFolder(path));
+    pendingEvictions.set(name, eviction);
+    await eviction.finally(() => pendingEvictions.delete(name));
+    onEvicted(path);
   }
 
   async function fillFolder(folder: string, fill: Fill, signal: AbortSignal): Promise<void> {
@@ -106,6 +113,7 @@ export function createFolderCache(options: FolderCacheOptions) {
      */
     async acquire(name: string, fill: Fill, signal: AbortSignal) {
       const folder = join(root, name);
+      unused.delete(name);
       referenceCounts.set(name, (referenceCounts.get(name) ?? 0) + 1);
       try {
         // A folder that is being evicted looks complete until its last file is gone.
@@ -131,6 +139,8 @@ export function createFolderCache(options: FolderCacheOptions) {
       }
     },
 
+    evictUnused: createSweep({ root, unused, referenceCounts, pendingFills, pendingEvictions, evictOne }),
+
     /** Tries to make room for this many bytes by evicting unused folders. */
     async freeUpSpace(bytes: number): Promise<void> {
       await createRoot();
@@ -152,6 +162,39 @@ export function createFolderCache(options: FolderCacheOptions) {
   };
 }
 
+interface SweptCache {
+  readonly root: string;
+  readonly unused: Set<string>;
+  readonly referenceCounts: ReadonlyMap<string, number>;
+  readonly pendingFills: ReadonlyMap<string, PendingFill>;
+  readonly pendingEvictions: ReadonlyMap<string, Promise<void>>;
+  evictOne(name: string, path: string): Promise<void>;
+}
+
+/** Returns a function that evicts the folders which no task has used since its last call, however much room the disk has. */
+function createSweep(cache: SweptCache): () => Promise<void> {
+  const { root, unused, referenceCounts, pendingFills, pendingEvictions, evictOne } = cache;
+  let hasOldDownloads = false;
+  return async () => {
+    if (!existsSync(root)) return;
+    for (const name of unused) {
+      unused.delete(name);
+      if (pendingEvictions.has(name)) continue;
+      hasOldDownloads ||= existsSync(join(root, name, 'python'));
+      await evictOne(name, scratchFolder(join(root, name)));
+    }
+    for (const { name } of await listEvictionCandidates(root)) if (!referenceCounts.has(name)) unused.add(name);
+    // uv links the files of an environment to its downloads, so the room is free only when both are gone.
+    const downloads = downloadsFolder(root);
+    if (hasOldDownloads && pendingFills.size === 0 && existsSync(downloads)) {
+      hasOldDownloads = false;
+      // No setup can start between the check and this call.
+      renameSync(downloads, `${downloads}.old`);
+    }
+    await removeFolder(`${downloads}.old`);
+  };
+}
+
 interface EvictionCandidate {
   /** The name in the cache, which a folder shares with its `.part` folder. */
   readonly name: string;
@@ -170,6 +213,9 @@ async function listEvictionCandidates(root: string): Promise<EvictionCandidate[]
   }
   return candidates.sort((a, b) => a.lastUsedMs - b.lastUsedMs || (a.path < b.path ? -1 : 1));
 }
+
+/** The setups of the local cluster share this cache of pip and uv. */
+export const downloadsFolder = (root: string): string => `${root}-downloads`;
 
 const scratchFolder = (folder: string): string => `${folder}.part`;
 

@@ -18,6 +18,7 @@ import { existsSync } from 'node:fs';
 import { appendFile, chmod, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { unzip, zip } from '../../../aws/zip.js';
+import { isLocalType } from '../../../core/hardware/instance-sizes.js';
 import { archivedTimeUs } from '../../../core/tasks/continuation/edits.js';
 import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
 import { workdirKey } from '../../../core/tasks/queue/keys.js';
@@ -33,7 +34,7 @@ import { setTime } from '../files/open-folder.js';
 import { type Times, withoutRewritten } from '../files/provided-times.js';
 import { type Program, startProcess } from '../program/program.js';
 import { changeOwner, cleanUpUser, runCommand, type TaskUsers } from '../program/task-users.js';
-import type { Fill, FillTarget } from './folder-cache.js';
+import { downloadsFolder, type Fill, type FillTarget } from './folder-cache.js';
 import { sealFolder } from './seal.js';
 
 interface WorkdirOptions {
@@ -194,6 +195,7 @@ async function runSetup(setup: string, options: WorkdirOptions, target: FillTarg
   const workFolder = join(folder, 'work');
   const venvFolder = join(folder, 'python');
   const cacheFolder = join(folder, 'cache');
+  const downloads = downloadsFolder(dirname(folder));
   const logPath = join(folder, SETUP_LOG);
   for (const path of [venvFolder, cacheFolder]) await mkdir(path);
   const user = await options.users.acquire();
@@ -207,6 +209,10 @@ async function runSetup(setup: string, options: WorkdirOptions, target: FillTarg
         ...venvVariables(folder, options.environment.PATH),
         // In a rehearsal, the setup keeps using the developer's own cache.
         ...(user === null ? {} : { XDG_CACHE_HOME: cacheFolder }),
+        ...(isLocalType(options.environment.SYNKTI_INSTANCE_TYPE) && {
+          PIP_CACHE_DIR: join(downloads, 'pip'),
+          UV_CACHE_DIR: join(downloads, 'uv'),
+        }),
       },
       user,
       logPath,
