@@ -6,6 +6,7 @@ import { isIPv4 } from 'node:net';
 import { type Credentials, credentialsIn } from '../../aws/client.js';
 import type { LogLevel } from '../../core/log.js';
 import { type Failure, failure, type Result, success } from '../../core/result.js';
+import { VISIBLE_GPUS } from '../../core/sizes/gpus.js';
 import { LOG_LEVELS } from '../base/log.js';
 import { createEngine, DOCKER_SOCKET, type DockerEngine } from '../drivers/docker-engine.js';
 
@@ -46,6 +47,8 @@ export interface Config {
   readonly serviceUsers: ReadonlyMap<string, number>;
   /** SYNKTI_CREDENTIALS_PORT: the port to which the node redirects the address of ECS for credentials, or null. */
   readonly credentialsPort: number | null;
+  /** SYNKTI_VISIBLE_GPUS: the indexes of the GPUs that the agent may assign, such as `2,3`, or null for all. */
+  readonly visibleGpus: readonly number[] | null;
   readonly docker: DockerConfig;
   readonly rehearsal: RehearsalFolders;
   /** AWS_EC2_METADATA_SERVICE_ENDPOINT, or null for the standard address of the instance metadata service. */
@@ -120,7 +123,11 @@ export function readConfig(env: Readonly<Record<string, string | undefined>>): R
   const delay = env.SYNKTI_DEREGISTRATION_DELAY_MS ?? '';
   if (!/^\d{0,7}$/.test(delay)) return invalid('SYNKTI_DEREGISTRATION_DELAY_MS', 'a number of milliseconds');
 
+  const gpus = env[VISIBLE_GPUS];
+  if (!/^(\d+(,\d+)*)?$/.test(gpus ?? '')) return invalid(VISIBLE_GPUS, 'indexes such as 2,3');
+
   return success({
+    visibleGpus: gpus === undefined ? null : (gpus.match(/\d+/g) ?? []).map(Number),
     bindAddress,
     deregistrationDelayMs: delay === '' ? null : Number(delay),
     credentialsPort,

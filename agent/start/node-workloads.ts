@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { createLogs } from '../../aws/logs.js';
-import { assignToServices, type Device, idleDevices } from '../../core/sizes/gpus.js';
+import { assignToServices, type Device, idleDevices, onlyVisible } from '../../core/sizes/gpus.js';
 import type { Spec, TasksWorkload, WorkloadSpec } from '../../core/spec/spec.js';
 import { createDockerDriver } from '../drivers/docker.js';
 import type { Driver, DriverContext } from '../drivers/driver.js';
@@ -71,7 +71,8 @@ export function setUpWorkloads(setup: WorkloadSetup): NodeWorkloads {
   const { agent, spec, gpus, targets } = setup;
   const logDir = logDirectory(agent.config);
   const logShipper = shipLogsIfConfigured(agent, spec);
-  const { byService, crowded, rest: taskDevices } = assignToServices(spec.workloads, idleDevices(gpus.devicesMiB));
+  const usable = onlyVisible(idleDevices(gpus.devicesMiB), agent.config.visibleGpus);
+  const { byService, crowded, rest: taskDevices } = assignToServices(spec.workloads, usable);
   for (const workload of crowded) agent.log.write('warn', 'gpus-crowded', { workload });
   const accessFor = createNodeRoles(agent, spec);
 

@@ -24,6 +24,15 @@ const ADVERTISED_SHARE = 1.1;
 export const idleDevices = (totalsMiB: readonly number[]): readonly Device[] =>
   totalsMiB.map((totalMiB) => ({ totalMiB, freeMiB: totalMiB }));
 
+/** On a user's machine, this variable of the agent lists the indexes of the devices that it may assign. */
+export const VISIBLE_GPUS = 'SYNKTI_VISIBLE_GPUS';
+
+/** The other devices count as taken, so that all keep their indexes. With an empty list, no program is assigned any. */
+export function onlyVisible(devices: readonly Device[], visible: readonly number[] | null): readonly Device[] {
+  if (visible?.length === 0) return [];
+  return devices.map((device, index) => (visible?.includes(index) === false ? { ...device, freeMiB: 0 } : device));
+}
+
 export const needsGpu = ({ gpus, gpuMemoryMiB }: GpuRequest): boolean => gpus !== 0 || gpuMemoryMiB > 0;
 
 /** Returns the indexes of the devices for a request, or null if they are not free. Without known devices, it gets none. */

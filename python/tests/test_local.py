@@ -1,5 +1,6 @@
 """The life of the local cluster, as the command line shows it."""
 
+import json
 import os
 import subprocess
 from pathlib import Path
@@ -40,3 +41,10 @@ synkti.report([*imds.getresponse().read().decode().split(), *os.environ])
 
 def test_flags_for_aws_are_refused():
     assert "--region does not apply" in cli("tasks", "--local", "--region", "eu-west-1").stderr
+
+
+def test_status_shows_the_disk_and_no_issue_and_logs_show_the_agent():
+    status = json.loads(cli("status", "--local", "--json").stdout)
+    assert (status["serving"], status["issues"], status["unseen"]) == (1, [], [])
+    assert status["disk"]["storedBytes"] > 0 and status["disk"]["nodeBytes"] > 0
+    assert "info" in cli("logs", "--local").stdout

@@ -2,22 +2,34 @@
  * The local cluster: one real agent, and an endpoint on 127.0.0.1 with the services that it and the commands call. Its
  * tasks and secrets outlive it.
  */
+
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { emulatorKeysFile, storeEmulatorKeys } from '../../aws/emulator-keys.js';
 import { leaseKey, OPEN, parseOpenKey, SUBMITTED, TASKS } from '../../core/tasks/queue/keys.js';
+import { messageOf } from '../../core/text/error-message.js';
 import { jsonIn } from '../../core/text/json.js';
-import { localNode, networkVariables, pathWith } from '../client/local/machine.js';
-import { type Interpreter, LOCAL_BUCKET, type LocalFiles } from '../client/local/place.js';
+import { HOUR_MS } from '../../core/units.js';
+import { visibleGpus } from '../client/local/gpus.js';
+import { localNode, pathWith } from '../client/local/machine.js';
+import { LOCAL_BUCKET, type LocalFiles, type NodeSetup } from '../client/local/place.js';
+import { userVariables } from '../client/local/settings.js';
 import { createRunDir, createS3, type S3 } from '../emulator/parts.js';
 import { createEmptyPython } from './empty-python.js';
+import { expireObjects } from './expiry.js';
+import { describedType } from './instance.js';
 import { Nodes } from './nodes.js';
 import { removeTree, scratchFolder } from './scratch.js';
 import type { LocalCluster } from './server.js';
 import { startServices } from './services.js';
+import { chooseSetup } from './setup.js';
 import { freeGossipPort, parametersOf } from './spec.js';
 
+const UNKNOWN_GPUS =
+  'Only CUDA knows which GPUs your CUDA_VISIBLE_DEVICES means, so tasks share all of those, and containers can get others. To assign them, name whole GPUs by the UUIDs of nvidia-smi -L.';
+
 /** Resolves once the node takes tasks. */
-export async function startCluster(files: LocalFiles, python: Interpreter | null): Promise<LocalCluster> {
+export async function startCluster(files: LocalFiles, offered: NodeSetup): Promise<LocalCluster> {
   const cleanups: (() => Promise<unknown>)[] = [];
   const stop = async (): Promise<void> => {
     for (const cleanUp of cleanups.splice(0).reverse()) await cleanUp().catch(() => {});
@@ -29,13 +41,18 @@ export async function startCluster(files: LocalFiles, python: Interpreter | null
       onChange: ({ key }) => key === SUBMITTED && nodes.announceWork(),
     });
     s3.createBucket(LOCAL_BUCKET);
+    const { python, settings, notes } = await chooseSetup(files, offered, await hasOpenTasks(s3));
     const scratch = scratchFolder(files);
-    cleanups.push(() => removeTree(scratch));
+    // A loss of power leaves the disk of the last node, and not every system empties its temporary folder.
+    for (const name of readdirSync(scratch)) await removeTree(join(scratch, name));
     const runDir = await createRunDir(scratch);
+    // If the user has deleted the cluster's folder, a successor may have taken over this one.
+    cleanups.push(async () => existsSync(runDir.path) && removeTree(scratch));
     process.env.PATH = pathWith(python, join(runDir.path, 'bin'), process.env.PATH);
-    const size = localNode();
+    const size = localNode(undefined, settings.variables);
+    const gpus = size.gpuMemoryMiB === 0 ? [] : visibleGpus(settings.variables);
     const nodes: Nodes = new Nodes(runDir, size.instanceType);
-    const { endpoint, keys, setParameters } = await startServices(files, s3, nodes);
+    const { endpoint, keys, setParameters } = await startServices(files, s3, nodes, describedType(size, gpus));
     cleanups.push(
       () => endpoint.close(),
       () => nodes.stop(),
@@ -44,7 +61,7 @@ export async function startCluster(files: LocalFiles, python: Interpreter | null
     cleanups.unshift(await storeEmulatorKeys(endpoint.url, keys));
     const gossipPort = await freeGossipPort();
     await nodes.start({
-      ...networkVariables(process.env),
+      ...userVariables(join(runDir.path, 'settings'), settings),
       SYNKTI_MOUNT_POINTS: join(scratch, 'running'),
       AWS_ENDPOINT_URL: endpoint.url,
       AWS_ACCESS_KEY_ID: keys.accessKeyId,
@@ -54,7 +71,23 @@ export async function startCluster(files: LocalFiles, python: Interpreter | null
     const emptyPython = createEmptyPython(runDir.path, python?.version);
     setParameters(parametersOf({ size, python, emptyPython, gossipPort }));
     await nodes.untilServing();
-    return { endpoint: endpoint.url, python, hasOpenTasks: () => hasOpenTasks(s3), failed: nodes.failed, stop };
+    const expire = (): void =>
+      void expireObjects(s3, Date.now()).catch((error) =>
+        process.stderr.write(`Cannot delete old uploads: ${messageOf(error)}\n`),
+      );
+    const timer = setInterval(expire, HOUR_MS / 2);
+    cleanups.push(async () => clearInterval(timer));
+    expire();
+    return {
+      endpoint: endpoint.url,
+      python,
+      settings,
+      scratch,
+      notes: gpus.some(({ index }) => index === null) ? [...notes, UNKNOWN_GPUS] : notes,
+      hasOpenTasks: () => hasOpenTasks(s3),
+      failed: nodes.failed,
+      stop,
+    };
   } catch (error) {
     await stop();
     throw error;

@@ -1,6 +1,10 @@
 /** Presents this machine as an instance: to its agent through metadata, and to `status`, `logs`, and `ui` through EC2's API. */
 import { randomBytes } from 'node:crypto';
+import { totalmem } from 'node:os';
 import { TAG } from '../../core/cloud/tags.js';
+import { instanceSize } from '../../core/hardware/instance-sizes.js';
+import { MIB } from '../../core/units.js';
+import type { LocalNode } from '../client/local/machine.js';
 import { LOCAL_CLUSTER, LOCAL_REGION } from '../client/local/place.js';
 import {
   AwsError,
@@ -61,8 +65,21 @@ const described = ({ id, type, launched, tags }: Instance): XmlObject => ({
   tagSet: { item: Object.entries(tags).map(([key, value]) => ({ key, value })) },
 });
 
+/** With this, a submission refuses a task that needs more GPUs than the node may use. */
+export const describedType = (
+  { instanceType }: LocalNode,
+  gpus: readonly { readonly memoryMiB: number }[],
+): XmlObject => ({
+  instanceType,
+  vCpuInfo: { defaultVCpus: instanceSize(instanceType)?.vCpus },
+  memoryInfo: { sizeInMiB: Math.floor(totalmem() / MIB) },
+  ...(gpus.length > 0 && {
+    gpuInfo: { gpus: { item: gpus.map(({ memoryMiB }) => ({ count: 1, memoryInfo: { sizeInMiB: memoryMiB } })) } },
+  }),
+});
+
 /** Any other action, such as a launch, is refused. */
-export function instanceService(current: () => Instance): Service {
+export function instanceService(current: () => Instance, type: XmlObject): Service {
   const named = (ids: readonly string[] = []): Instance => {
     const other = ids.find((id) => id !== current().id);
     if (other === undefined) return current();
@@ -81,13 +98,13 @@ export function instanceService(current: () => Instance): Service {
       for (const tag of params.structs('Tag')) tags[tag.string('Key') ?? ''] = tag.string('Value') ?? '';
       return {};
     },
+    DescribeInstanceTypes: () => ({ instanceTypeSet: { item: [type] } }),
     // The agent exits after this call, and is then replaced.
     TerminateInstances: () => ({}),
-    // This machine has no status checks, price, template, or published limits.
+    // This machine has no status checks, price, or template.
     DescribeInstanceStatus: () => ({}),
     DescribeSpotPriceHistory: () => ({}),
     DescribeLaunchTemplateVersions: () => ({}),
-    DescribeInstanceTypes: () => ({}),
   };
   const namespace = 'http://ec2.amazonaws.com/doc/2016-11-15/';
   return queryService({ name: 'ec2', protocol: 'ec2', namespace, actions: new Map(Object.entries(actions)) });

@@ -1,6 +1,6 @@
-/** The process of the local cluster. The first command with `--local` starts it, with its Python as the argument. */
+/** The process of the local cluster. The first command with `--local` starts it. */
 import { HOUR_MS } from '../../core/units.js';
-import { localFiles } from '../client/local/place.js';
+import { localFiles, SETUP_VARIABLE } from '../client/local/place.js';
 import { serveLocal } from './server.js';
 
 const ending = new AbortController();
@@ -11,6 +11,6 @@ await serveLocal({
   idleMs: HOUR_MS,
   signal: ending.signal,
   // The services take a while to load, and a process that finds another one does not need them.
-  start: async () => (await import('./cluster.js')).startCluster(files, JSON.parse(process.argv[2] ?? 'null')),
+  start: async () => (await import('./cluster.js')).startCluster(files, JSON.parse(process.env[SETUP_VARIABLE] ?? '')),
 });
 process.exit();

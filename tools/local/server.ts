@@ -8,9 +8,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { VERSION } from '../../aws/version.js';
 import { messageOf } from '../../core/text/error-message.js';
 import { SECOND_MS } from '../../core/units.js';
-import type { Greeting, LocalFiles, RunningCluster } from '../client/local/place.js';
+import { type Greeting, type LocalFiles, type RunningCluster, STOP_IF_IDLE } from '../client/local/place.js';
 
-export interface LocalCluster extends Pick<RunningCluster, 'endpoint' | 'python'> {
+export interface LocalCluster extends Pick<RunningCluster, 'endpoint' | 'python' | 'settings' | 'scratch' | 'notes'> {
   /** Aborts if the cluster has lost its node and cannot start another one. */
   readonly failed?: AbortSignal;
   hasOpenTasks(): Promise<boolean>;
@@ -38,15 +38,26 @@ export async function serveLocal({ files, idleMs, signal, start }: ServeOptions)
   const ending = AbortSignal.any([signal, asked.signal]);
   const connections = new Set<Socket>();
   const starting = start();
+  let arrivals = 0;
   let usedMs = performance.now();
   const greeting = async (): Promise<Greeting> => {
-    const { endpoint, python, hasOpenTasks } = await starting;
-    const isBusy = (await hasOpenTasks()) || connections.size > 1;
-    return { type: 'running', endpoint, python, release: VERSION, isBusy };
+    const { hasOpenTasks: look, failed: _failed, stop: _stop, ...facts } = await starting;
+    const hasOpenTasks = await look();
+    return { type: 'running', ...facts, release: VERSION, hasOpenTasks, isBusy: hasOpenTasks || connections.size > 1 };
   };
   server.on('connection', async (socket) => {
     connections.add(socket);
-    socket.on('error', () => {}).on('data', () => asked.abort());
+    arrivals++;
+    socket.on('error', () => {});
+    socket.on('data', async (message) => {
+      const seen = arrivals;
+      // A command can come, submit, and leave while the tasks are read.
+      const isInUse =
+        String(message) === STOP_IF_IDLE &&
+        (connections.size > 1 || (await (await starting).hasOpenTasks()) || arrivals !== seen);
+      if (isInUse) socket.write('\n');
+      else asked.abort();
+    });
     socket.on('close', () => {
       connections.delete(socket);
       usedMs = performance.now();

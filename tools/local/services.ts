@@ -14,6 +14,7 @@ import {
   ssmService,
   startEndpoint,
   type UserKeys,
+  type XmlObject,
 } from '../emulator/parts.js';
 import { instanceService } from './instance.js';
 import type { Nodes } from './nodes.js';
@@ -26,7 +27,7 @@ interface Services {
   setParameters(values: Readonly<Record<string, string>>): void;
 }
 
-export async function startServices(files: LocalFiles, s3: S3, nodes: Nodes): Promise<Services> {
+export async function startServices(files: LocalFiles, s3: S3, nodes: Nodes, type: XmlObject): Promise<Services> {
   const account = { region: LOCAL_REGION, accountId: ACCOUNT, clock: SYSTEM_CLOCK };
   const [parameters, secrets, credentials] = [
     new ParameterStore(account),
@@ -48,7 +49,7 @@ export async function startServices(files: LocalFiles, s3: S3, nodes: Nodes): Pr
       s3.service,
       ssmService(parameters, commands),
       secretsService(secrets),
-      instanceService(() => nodes.current),
+      instanceService(() => nodes.current, type),
     ],
     keyOf: (id, token) => credentials.keyOf(id, token, SYSTEM_CLOCK.wall()),
     onCall: ({ action }) => /^(Create|Put|Delete|Restore)Secret/.test(action) && saveSecrets(secrets, files),

@@ -51,6 +51,21 @@ it('starts one cluster for several commands, also where a killed one has left it
   expect(world).toMatchObject({ starts: 1, stops: 1 });
 });
 
+it('refuses to stop if a command or a task has come since the greeting', async () => {
+  const { files, world, serve, someLooks } = setUp();
+  const ended = serve();
+  await someLooks();
+  const first = await connectLocal(files);
+  expect(await first?.stopIfIdle()).toBe(false);
+  world.hasTasks = false;
+  const second = await connectLocal(files);
+  expect([await first?.stopIfIdle(), world.stops]).toEqual([false, 0]);
+  second?.close();
+  while ((await first?.stopIfIdle()) === false) await sleep(5);
+  await ended;
+  expect(world.stops).toBe(1);
+});
+
 it('leaves the files of a cluster on another machine alone', async () => {
   const { files, serve } = setUp();
   writeFileSync(join(files.folder, 'host'), 'login-2');

@@ -3,6 +3,7 @@
 import { pause } from '../../../aws/pause.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { openCluster } from '../../client/cluster/open.js';
+import { measureDisk } from '../../client/local/disk.js';
 import { withMissingImages } from '../../client/status/missing-images.js';
 import { withWaitingTasks } from '../../client/status/waiting-tasks.js';
 import { withFailedRequests } from '../../client/view/failed-requests.js';
@@ -13,6 +14,7 @@ import { terminalWidth } from '../table.js';
 import { writeOut } from '../terminal.js';
 import type { StatusFlags } from './flags.js';
 import { statusJson } from './json.js';
+import { diskText } from './local-disk.js';
 import { statusText } from './text.js';
 
 export const showStatus = async (flags: StatusFlags): Promise<void> =>
@@ -27,8 +29,11 @@ async function readStatus(session: CommandSession, flags: StatusFlags): Promise<
     await withFailedRequests(session, await withMissingImages(session, read)),
   );
   const { json, endpoint, colors, suggest } = session;
-  if (json) return `${JSON.stringify(statusJson(view, suggest), null, flags.watch === true ? undefined : 2)}\n`;
-  return statusText(view, { width: terminalWidth(), colors, all: flags.all === true, endpoint, suggest });
+  const disk = session.local && (await measureDisk(session.local));
+  if (json)
+    return `${JSON.stringify({ ...statusJson(view, suggest), disk }, null, flags.watch === true ? undefined : 2)}\n`;
+  const text = statusText(view, { width: terminalWidth(), colors, all: flags.all === true, endpoint, suggest });
+  return disk === undefined ? text : text + diskText(disk);
 }
 
 /** Prints the state repeatedly. After a failed read, it prints the error and continues. */

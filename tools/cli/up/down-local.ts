@@ -18,9 +18,10 @@ import type { DownFlags } from './down.js';
 export async function downLocal(flags: DownFlags): Promise<number> {
   refuseBesideLocal(flags);
   const local = await connectLocal();
-  const openTasks = local?.isBusy === true ? await cancelOpenTasks(flags) : [];
+  const isInUse = local !== null && (local.isBusy || !(await local.stopIfIdle()));
+  const openTasks = isInUse ? await cancelOpenTasks(flags) : [];
   if (typeof openTasks === 'number') return openTasks;
-  await local?.stop();
+  if (isInUse) await local.stop();
   const { folder } = localFiles();
   const kept = [
     'Its results, logs, and secrets stay. To list its tasks:',

@@ -8,11 +8,22 @@ import { VERSION } from '../../../aws/version.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { packageRoot } from '../own-files.js';
-import { type Greeting, type Interpreter, type LocalFiles, localFiles, type RunningCluster, STOP } from './place.js';
+import {
+  type Greeting,
+  type Interpreter,
+  type LocalFiles,
+  localFiles,
+  type NodeSetup,
+  type RunningCluster,
+  SETUP_VARIABLE,
+  STOP,
+  STOP_IF_IDLE,
+} from './place.js';
 import { callersPython } from './python.js';
+import { changedSettings, readSettings, type UserSettings } from './settings.js';
 
 export interface LocalOptions {
-  /** True if the command adds tasks, so that the cluster must have the caller's Python. */
+  /** True if the command adds tasks, so that the cluster must have the caller's Python and settings. */
   readonly submits?: boolean | undefined;
   /** The caller's interpreter, if it is not the one on the PATH. */
   readonly python?: string | undefined;
@@ -25,49 +36,72 @@ export interface LocalConnection extends RunningCluster {
   close(): void;
   /** Resolves when the cluster has ended. */
   stop(): Promise<void>;
+  /** The same, but it returns false and leaves the cluster running if a task or another command uses it by now. */
+  stopIfIdle(): Promise<boolean>;
 }
 
-const POLL_MS = 50;
+const POLL_MS = 20;
 /** The limit of macOS. That of Linux is four bytes higher. */
 const MAX_SOCKET_BYTES = 103;
 /** A start ends without a cluster if the one that it found was just ending. */
 const MAX_STARTS = 3;
+/** Commands that want a restart at the same time keep each other from it, so each leaves for a random time. */
+const MAX_ROUNDS = 5;
+const MAX_ABSENCE_MS = 300;
 
 /** @throws UserError */
 export async function openLocal({ submits, python: program, onNote }: LocalOptions = {}): Promise<LocalConnection> {
   const files = localFiles();
-  const found = await connectLocal(files);
-  if (found !== null && submits !== true) return found;
-  const python = await callersPython(program);
-  let local = found ?? (await start(files, python, onNote));
-  const reason = submits === true ? reasonToRestart(local, python, VERSION) : null;
-  if (reason !== null) {
-    if (local.isBusy) {
-      local.close();
-      throw new UserError(
-        `${reason} It cannot change while tasks are open or another command uses it. Wait for them, or end it: synkti down --local`,
-      );
+  const found = submits === true ? null : await connectLocal(files);
+  if (found !== null) return found;
+  const setup = { python: await callersPython(program), settings: readSettings(process.env, program, onNote) };
+  for (let round = 1; ; round++) {
+    const running = await connectLocal(files);
+    if (running === null && round === 1) onNote?.('Starting the local cluster. It ends after an idle hour.');
+    // Another command may start the cluster first, so a new one is checked too.
+    const local = running ?? (await start(files, setup, onNote));
+    const reason = (isBusy: boolean): string | null =>
+      reasonToRestart({ ...local, isBusy }, setup.python, VERSION, setup.settings);
+    const difference = submits === true ? reason(false) : null;
+    if (difference === null) return local;
+    if (local.hasOpenTasks === true || round === MAX_ROUNDS) {
+      if (reason(true) !== null) {
+        local.close();
+        throw new UserError(
+          `${reason(true)} It cannot change while tasks are open or another command uses it. Wait for them, or end it: synkti down --local`,
+        );
+      }
+      onNote?.(`${difference} It restarts only when it is idle, so your tasks use what it has.`);
+      return local;
     }
-    onNote?.(`${reason} It restarts, so packages are installed again.`);
-    await local.stop();
-    local = await start(files, python);
-  } else if (submits === true) {
-    const difference = reasonToRestart({ ...local, isBusy: false }, python, VERSION);
-    if (difference !== null) onNote?.(`${difference} It restarts only when it is idle, so your tasks use what it has.`);
+    if (!local.isBusy && (await local.stopIfIdle()))
+      onNote?.(`${difference} It restarts, so packages are installed again.`);
+    else {
+      local.close();
+      await sleep(Math.random() * MAX_ABSENCE_MS);
+    }
   }
-  return local;
 }
 
-/** Returns a sentence, or null if the cluster suits the caller. */
-export function reasonToRestart(running: RunningCluster, python: Interpreter | null, release: string): string | null {
+/** Returns sentences, or null if the cluster suits the caller. */
+export function reasonToRestart(
+  running: RunningCluster,
+  python: Interpreter | null,
+  release: string,
+  settings?: UserSettings,
+): string | null {
   const shown = (one: Interpreter | null): string =>
     one === null ? 'no Python' : `Python ${one.version} (${one.path})`;
   // A busy cluster will do if it runs the same programs. It refuses the tasks that need a newer release.
   const compared = running.isBusy ? 'version' : 'path';
-  if (python !== null && python[compared] !== running.python?.[compared]) {
-    return `The local cluster has ${shown(running.python)}, but you have ${shown(python)}.`;
-  }
-  return running.isBusy || running.release === release ? null : `The local cluster has Synkti ${running.release}.`;
+  const isOther = python !== null && python[compared] !== running.python?.[compared];
+  const changed = !running.isBusy && settings && running.settings ? changedSettings(running.settings, settings) : [];
+  const reasons = [
+    isOther && `The local cluster has ${shown(running.python)}, but you have ${shown(python)}.`,
+    changed.length > 0 && `The local cluster differs from your settings in ${changed.join(', ')}.`,
+    !running.isBusy && running.release !== release && `The local cluster has Synkti ${running.release}.`,
+  ];
+  return reasons.filter(Boolean).join(' ') || null;
 }
 
 /** Waits while the cluster starts or ends. Returns null if none runs. @throws UserError if its start fails */
@@ -78,10 +112,10 @@ export function connectLocal(files: LocalFiles = localFiles()): Promise<LocalCon
     void closed.then(() => resolve(null));
     let text = '';
     socket.on('error', () => {});
-    socket.on('data', (part) => {
+    socket.on('data', function greet(part) {
       text += part;
       if (!text.endsWith('\n')) return;
-      socket.unref();
+      socket.off('data', greet).unref();
       const greeting = JSON.parse(text) as Greeting;
       if (greeting.type === 'failed') {
         reject(new UserError(`The local cluster cannot start: ${greeting.message}`));
@@ -91,28 +125,30 @@ export function connectLocal(files: LocalFiles = localFiles()): Promise<LocalCon
         socket.ref().write(STOP);
         return closed;
       };
-      resolve({ ...greeting, isOpen: () => !socket.destroyed, close: () => void socket.destroy(), stop });
+      const stopIfIdle = async (): Promise<boolean> => {
+        const refused = new Promise<boolean>((done) => socket.once('data', () => done(false)));
+        socket.ref().write(STOP_IF_IDLE);
+        return Promise.race([refused, closed.then(() => true)]).finally(() => socket.unref());
+      };
+      resolve({ ...greeting, isOpen: () => !socket.destroyed, close: () => void socket.destroy(), stop, stopIfIdle });
     });
   });
 }
 
-async function start(
-  files: LocalFiles,
-  python: Interpreter | null,
-  onNote?: LocalOptions['onNote'],
-): Promise<LocalConnection> {
+async function start(files: LocalFiles, setup: NodeSetup, onNote?: LocalOptions['onNote']): Promise<LocalConnection> {
   createFolder(files);
-  onNote?.('Starting the local cluster. It ends after an idle hour.');
   for (let starts = 0; starts < MAX_STARTS; starts++) {
     const log = openSync(files.log, 'a', 0o600);
     const program = join(packageRoot(), 'dist', 'local-cluster.mjs');
     // In a session of its own, it gets neither Ctrl-C nor the hang-up of the terminal.
-    const child = spawn(process.execPath, [program, JSON.stringify(python)], {
+    const child = spawn(process.execPath, [program], {
       cwd: files.folder,
       detached: true,
       stdio: ['ignore', log, log],
       env: Object.fromEntries(
-        Object.entries(process.env).filter(([name]) => !/^(AWS_|PYTHON|NODE_OPTIONS$)/.test(name)),
+        Object.entries({ ...process.env, [SETUP_VARIABLE]: JSON.stringify(setup) }).filter(
+          ([name]) => !/^(AWS_|PYTHON|NODE_OPTIONS$)/.test(name),
+        ),
       ),
     });
     closeSync(log);
@@ -121,6 +157,7 @@ async function start(
       await sleep(POLL_MS);
       isRunning = child.exitCode === null && child.signalCode === null;
       const local = await connectLocal(files);
+      for (const note of local?.notes ?? []) onNote?.(note);
       if (local !== null) return local;
     }
     if (child.exitCode !== 0) break;

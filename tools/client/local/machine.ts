@@ -1,10 +1,10 @@
 /** What the one node of the local cluster gets from this machine. */
-import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { availableParallelism, totalmem } from 'node:os';
 import { delimiter, isAbsolute, join } from 'node:path';
 import { shellWord } from '../../../core/text/split-command.js';
 import { MIB } from '../../../core/units.js';
+import { visibleGpus } from './gpus.js';
 import type { Interpreter } from './place.js';
 
 export interface LocalNode {
@@ -18,10 +18,9 @@ export interface LocalNode {
 const MEMORY_SHARE = 0.85;
 const MAX_TASKS = 256;
 
-export function localNode(cores = availableParallelism()): LocalNode {
-  const args = ['--query-gpu=memory.total', '--format=csv,noheader,nounits'];
-  const { stdout, status } = spawnSync('nvidia-smi', args, { encoding: 'utf8', timeout: 30_000 });
-  const gpusMiB = status === 0 ? stdout.split('\n').map(Number).filter(Number.isFinite) : [];
+/** @param env has the user's selection of GPUs */
+export function localNode(cores = availableParallelism(), env: NodeJS.ProcessEnv = process.env): LocalNode {
+  const gpusMiB = visibleGpus(env).map(({ memoryMiB }) => memoryMiB);
   const bytes = Math.min(totalmem(), process.constrainedMemory() || totalmem());
   return {
     // The names of sizes count vCPUs in fours.
@@ -31,13 +30,6 @@ export function localNode(cores = availableParallelism()): LocalNode {
     gpuMemoryMiB: gpusMiB.reduce((sum, one) => sum + one, 0),
   };
 }
-
-/** In a company's network, a setup reaches no packages without these. */
-const NETWORK =
-  /^((https?|no)_proxy|PIP_(INDEX_URL|CERT|TRUSTED_HOST)|UV_(DEFAULT_INDEX|INDEX_URL)|SSL_CERT_DIR|CURL_CA_BUNDLE)$/i;
-
-export const networkVariables = (env: NodeJS.ProcessEnv): Record<string, string> =>
-  Object.fromEntries(Object.entries(env).flatMap(([name, value = '']) => (NETWORK.test(name) ? [[name, value]] : [])));
 
 /**
  * Returns a PATH that starts with this Python. It lacks the caller's virtual environment, whose commands would otherwise

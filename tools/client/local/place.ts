@@ -1,6 +1,7 @@
 /** What commands and the process of the local cluster share: its name, its files, and the messages on its socket. */
 import { homedir } from 'node:os';
 import { join } from 'node:path';
+import type { UserSettings } from './settings.js';
 
 export const LOCAL_CLUSTER = 'local';
 /** Tasks store the name of their bucket, so it must never change. */
@@ -30,6 +31,16 @@ export interface Interpreter {
   readonly version: string;
 }
 
+/** What a node takes from the command that starts it. */
+export interface NodeSetup {
+  readonly python: Interpreter | null;
+  readonly settings: UserSettings;
+}
+
+/** This variable has the setup as JSON. Other users could read an argument. */
+export const SETUP_VARIABLE = 'SYNKTI_LOCAL_SETUP';
+
+/** A cluster of release 0.7.0 sends none of the optional fields. */
 export interface RunningCluster {
   readonly type: 'running';
   readonly endpoint: string;
@@ -38,13 +49,20 @@ export interface RunningCluster {
   readonly python: Interpreter | null;
   /** True if tasks are open, or if another command is connected. */
   readonly isBusy: boolean;
+  readonly hasOpenTasks?: boolean;
+  readonly settings?: UserSettings;
+  /** The folder with the node's disk. */
+  readonly scratch?: string;
+  /** The command that has started the cluster shows these. */
+  readonly notes?: readonly string[];
 }
 
 /**
- * The one line of JSON that each connection receives. The cluster does not end by itself while a connection is open, and
+ * The first line of JSON that each connection receives. The cluster does not end by itself while a connection is open, and
  * it closes them only as its process ends.
  */
 export type Greeting = RunningCluster | { readonly type: 'failed'; readonly message: string };
 
-/** The only message to the cluster. */
 export const STOP = 'stop\n';
+/** The cluster answers with an empty line if it is in use. Release 0.7.0 takes any message for `STOP`. */
+export const STOP_IF_IDLE = 'idle\n';

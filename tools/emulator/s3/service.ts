@@ -64,6 +64,8 @@ export interface S3 {
   hasObject(bucket: string, key: string): boolean;
   /** Reads the data of an object. @throws AwsError */
   read(bucket: string, key: string): Promise<Buffer>;
+  /** Deletes an object without an event, like a lifecycle rule. */
+  remove(bucket: string, key: string): void;
   /** All objects, sorted by bucket and key. */
   objects(): ObjectView[];
 }
@@ -149,6 +151,7 @@ export function createS3(options: S3Options): S3 {
     },
     hasObject: (bucket, key) => store.buckets.get(bucket)?.objects.has(key) ?? false,
     read: async (bucket, key) => loadBlobs(store.object(store.bucket(bucket), key).blobs),
+    remove: (bucket, key) => void store.remove(store.bucket(bucket), key, { ifMatch: null, ifNoneMatch: null }),
     objects: () =>
       [...store.buckets.values()].flatMap(({ name: bucket, objects }) =>
         [...objects.values()].map(({ key, size, etag, modifiedMs }) => ({ bucket, key, size, etag, modifiedMs })),

@@ -104,14 +104,77 @@ def explain(steps: dict[str, Any], command: list[str | Path], said: str) -> str:
     return f"{package or 'A package'} cannot be built or installed on this node.\n{steps['wayOut']}"
 
 
-def adopt_pip_settings() -> None:
+def adopt_pip_settings(skipped: list[str]) -> None:
     listed = subprocess.check_output([sys.executable, "-m", "pip", "config", "list"], text=True)
     settings = dict(line.split("=", 1) for line in listed.splitlines() if "=" in line)
     for section in (":env:", "install", "global"):
         for name, variable in PIP_SETTINGS.items():
-            if f"{section}.{name}" in settings:
+            if f"{section}.{name}" in settings and name not in skipped:
                 value = ast.literal_eval(settings[f"{section}.{name}"])
                 os.environ.setdefault(variable, " ".join(value.split()))
+
+
+def adopt_user_indexes(steps: dict[str, Any], user: dict[str, Any], scratch: Path) -> list[str]:
+    """Orders the indexes on the user's own machine. Returns the settings of pip that must not become variables of uv.
+
+    pip takes the best version of all indexes, and uv the first index that has the package. uv's variables override
+    all files, whereas a project overrides the configuration of pip. tools/client/local/settings.ts describes `user`.
+    """
+    env, folder, words = os.environ, Path(steps.get("folder", ".")), steps.get("pip", [])
+    paths = [place / name for place in (folder, *folder.parents) for name in ("uv.toml", "pyproject.toml")]
+    paths += [Path(os.path.normpath(folder / words[at + 1])) for at, word in enumerate(words) if word == "-r"]
+    project = "\n".join(path.read_text(errors="replace") for path in paths if path.is_file())
+
+    def has(pattern: str) -> re.Match[str] | None:
+        return re.search(rf"^[ \t]*(?:{pattern})", re.sub(r"(?ms)^# /// script.*?^# ///", uncomment, project), re.M)
+
+    skipped = []
+    if named := has(r"(?:-i|--index-url)[ =]*(\w+://\S+)"):
+        env.setdefault("UV_INDEX_URL", os.path.expandvars(named[1]))
+    tables = r"\[\[(tool\.uv\.)?index]]|index *= *\["
+    if user["defaultIndex"] or has(rf"-i |(--)?index-url|({tables})[^\[]*\bdefault *= *true"):
+        skipped.append("index-url")
+    extras = env.get("PIP_EXTRA_INDEX_URL", "").split()
+    if extras and (user["hasExtras"] or has(rf"{tables}|extra-index-url")):
+        print("Note: both uv and pip have further indexes. uv's come first, then pip's, then the default.", flush=True)
+        skipped.append("extra-index-url")
+        (scratch / "uv").mkdir()
+        added = "".join(f"\n[[index]]\nurl = {json.dumps(url)}\n" for url in extras)
+        (scratch / "uv/uv.toml").write_text(Path(user["file"]).read_text() + added)
+        env["XDG_CONFIG_DIRS"] = str(scratch)
+    elif extras and not (user["hasStrategy"] or has("index-strategy")):
+        env["UV_INDEX_STRATEGY"] = "unsafe-best-match"
+    for listed in (steps[key] for key in ("pip", "with", "tools") if key in steps):
+        if "unsafe-best-match" in listed and (user["hasExtras"] or user["hasStrategy"]):
+            # An index of the project, such as PyTorch's, can have only old versions of common packages.
+            is_lenient = has("--extra-index-url") and not user["hasStrategy"]
+            at = listed.index("unsafe-best-match")
+            listed[at - 1 : at + 1] = ["--index-strategy=unsafe-first-match"] if is_lenient else []
+        if env.get("PIP_NO_INDEX", "").lower() in ("1", "true", "yes", "on"):
+            listed.append("--no-index")
+    # pip skips a missing folder, at which uv would fail.
+    if links := [one for one in env.get("PIP_FIND_LINKS", "").split() if "://" in one or os.path.exists(one)]:
+        env.setdefault("UV_FIND_LINKS", ",".join(links))
+    for name, variable in ("PIP_PROXY", "HTTP_PROXY"), ("PIP_CLIENT_CERT", "SSL_CLIENT_CERT"):
+        if name in env:
+            env.setdefault(variable, env[name])
+    return skipped
+
+
+def uncomment(block: re.Match[str]) -> str:
+    return re.sub(r"(?m)^# ?", "", block[0])
+
+
+def install_tools(needed: list[str], folder: Path, user: dict[str, Any] | None) -> None:
+    """The user's index can be a mirror without which nothing is reached, or have only their private packages."""
+    pip = [sys.executable, "-m", "pip", "install", "--quiet", "--no-warn-conflicts", "--target", str(folder), *needed]
+    if user and (user["defaultIndex"] or os.environ.keys() & {"PIP_INDEX_URL", "PIP_NO_INDEX"}):
+        variables = {"PIP_INDEX_URL": user["defaultIndex"] or "", **os.environ}
+        if subprocess.run(pip, env=variables, check=False).returncode == 0:
+            return
+        print("Note: your index does not provide the installer uv, so it comes from pip's default index.", flush=True)
+        pip = ["env", "PIP_INDEX_URL=", "PIP_NO_INDEX=", *pip]
+    run(*pip)
 
 
 def conda_name(spec: str) -> str:
@@ -197,13 +260,13 @@ def installed_pins(uv: Path) -> str:
 def install(steps: dict[str, Any], prefix: Path, scratch: Path) -> None:
     tools, python = scratch / "tools", prefix / "bin/python"
     uv = tools / "bin/uv"
-    adopt_pip_settings()
+    user = json.loads(os.environ.get("SYNKTI_USER_UV", "null"))
+    adopt_pip_settings(adopt_user_indexes(steps, user, scratch) if user else [])
     # The home folder of a setup is its working folder, which each task gets a copy of.
     if Path.home().resolve() == Path.cwd():
         os.environ["HOME"] = str(scratch)
     os.environ.update(PIP_DISABLE_PIP_VERSION_CHECK="1", PIP_ROOT_USER_ACTION="ignore")
-    needed = [*TOOLS, RATTLER] if "conda" in steps else TOOLS
-    run(sys.executable, "-m", "pip", "install", "--quiet", "--no-warn-conflicts", "--target", tools, *needed)
+    install_tools([*TOOLS, RATTLER] if "conda" in steps else TOOLS, tools, user)
     sys.path.insert(0, str(tools))
     if "conda" in steps:
         try:
