@@ -82,6 +82,11 @@ export class Nodes {
     this.#state = 'serving';
   }
 
+  /** An agent that has drained, as after SIGTERM, would wait minutes for a launch that this cluster refuses. */
+  replaceIfDrained(): void {
+    if (this.#state === 'serving' && this.current.tags[TAG.state] === 'drained') void this.#replace();
+  }
+
   announceWork(): void {
     this.machines.get(this.current.id)?.signalMain(NEW_WORK_SIGNAL);
   }
@@ -110,6 +115,7 @@ export class Nodes {
 
   async #replace(): Promise<void> {
     const { id, type } = this.current;
+    this.#state = 'exited';
     try {
       await this.machines.powerOff(id);
       await removeTree(this.machines.directoryOf(id));

@@ -52,7 +52,10 @@ export async function startServices(files: LocalFiles, s3: S3, nodes: Nodes, typ
       instanceService(() => nodes.current, type),
     ],
     keyOf: (id, token) => credentials.keyOf(id, token, SYSTEM_CLOCK.wall()),
-    onCall: ({ action }) => /^(Create|Put|Delete|Restore)Secret/.test(action) && saveSecrets(secrets, files),
+    onCall: ({ action }) => {
+      if (/^(Create|Put|Delete|Restore)Secret/.test(action)) saveSecrets(secrets, files);
+      if (action === 'CreateTags') nodes.replaceIfDrained();
+    },
   });
   return {
     endpoint,
