@@ -33,6 +33,7 @@ describe('configuration', () => {
         preparedFile: null,
         logLevel: 'info',
         taskUsers: [],
+        visibleGpus: null,
         imdsEndpoint: null,
         interruptionFunction: null,
         deregistrationDelayMs: null,
