@@ -25,3 +25,19 @@ export const isFromBrowser = (headers: Headers): boolean =>
 /** Returns true if /proc/net/dev lists no network device except the loopback device. */
 export const isOnlyLoopback = (devices: string): boolean =>
   [...devices.matchAll(/^\s*([^\s:|]+):/gm)].every(([, name]) => name === 'lo');
+
+/** This is the only loopback address that every system has. */
+export const LOCALHOST = '127.0.0.1';
+
+/**
+ * Emulated nodes that share 127.0.0.1 reach their peers through these ports of the emulator, which differ for each node.
+ * Each datagram, and each connection that a node opens, starts with the private IP address of the peer.
+ */
+export interface Tunnel {
+  readonly udp: number;
+  readonly tcp: number;
+}
+
+export const PEER_BYTES = 4;
+export const encodePeer = (address: string): Uint8Array => Uint8Array.from(address.split('.'), Number);
+export const decodePeer = (data: Uint8Array): string => data.subarray(0, PEER_BYTES).join('.');

@@ -17,6 +17,7 @@ import type { OpenResult } from '../../core/gossip/keyring.js';
 import type { Address, Exchange, Message } from '../../core/gossip/member.js';
 import { MIB } from '../../core/units.js';
 import { openListener, requestFrame } from './gossip-stream.js';
+import { DIRECT, type Route } from './route.js';
 
 export interface GossipSocket {
   /** Sends gossip messages in one datagram. */
@@ -59,6 +60,7 @@ export interface Envelope {
 interface GossipSocketOptions {
   readonly bindAddress: string;
   readonly port: number;
+  readonly route?: Route;
   readonly envelope: Envelope;
   readonly onDatagram: (from: Address, messages: readonly Message[]) => void;
   readonly onExchange: (connection: number, exchange: Exchange) => void;
@@ -81,7 +83,7 @@ const MAX_PEER_MESSAGE_BYTES = MIB;
 
 /** Opens the TCP and UDP sockets. The promise rejects if either port is in use. */
 export async function openGossipSocket(options: GossipSocketOptions): Promise<GossipSocket> {
-  const { bindAddress, port, envelope } = options;
+  const { bindAddress, port, envelope, route = DIRECT } = options;
   const counters = createCounters();
   const drop: Drop = (reason) => {
     counters.dropped[reason] = (counters.dropped[reason] ?? 0) + 1;
@@ -102,7 +104,7 @@ export async function openGossipSocket(options: GossipSocketOptions): Promise<Go
   }
 
   async function sendRequest(to: Address, payload: TcpPayload, timeoutMs?: number): Promise<TcpPayload | null> {
-    const response = await requestFrame(to, envelope.seal(encodeTcpPayload(payload)), bindAddress, timeoutMs);
+    const response = await requestFrame(to, envelope.seal(encodeTcpPayload(payload)), bindAddress, timeoutMs, route);
     return response === null ? null : decodeTcpPayload(envelope.open(response), drop);
   }
 
@@ -115,10 +117,11 @@ export async function openGossipSocket(options: GossipSocketOptions): Promise<Go
     counters.sendErrors += 1;
   });
   udp.on('message', (datagram, from) => {
+    const { address, data } = route.incoming({ address: { host: from.address, port: from.port }, data: datagram });
     counters.received += 1;
-    counters.receivedBytes += datagram.length;
-    const messages = decodeDatagram(envelope.open(datagram), drop);
-    if (messages !== null) options.onDatagram({ host: from.address, port: from.port }, messages);
+    counters.receivedBytes += data.length;
+    const messages = decodeDatagram(envelope.open(data), drop);
+    if (messages !== null) options.onDatagram(address, messages);
   });
 
   let isClosed = false;
@@ -129,7 +132,8 @@ export async function openGossipSocket(options: GossipSocketOptions): Promise<Go
       if (sealed.length > MAX_DATAGRAM_BYTES) return void drop('too-long');
       counters.sent += 1;
       counters.sentBytes += sealed.length;
-      udp.send(sealed, to.port, to.host, (error) => {
+      const { address, data } = route.outgoing({ address: to, data: sealed }, 'udp');
+      udp.send(data, address.port, address.host, (error) => {
         if (error) counters.sendErrors += 1;
       });
     },

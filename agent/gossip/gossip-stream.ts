@@ -7,6 +7,7 @@ import { once } from 'node:events';
 import { createConnection, createServer, type Socket } from 'node:net';
 import type { Address } from '../../core/gossip/member.js';
 import { MIB } from '../../core/units.js';
+import { DIRECT, type Route } from './route.js';
 
 /** This is enough for the gossip state of 20,000 members. */
 export const MAX_FRAME_BYTES = 4 * MIB;
@@ -115,12 +116,14 @@ export function requestFrame(
   payload: Uint8Array,
   bindAddress: string,
   timeoutMs = CONNECTION_TIMEOUT_MS,
+  route: Route = DIRECT,
 ): Promise<Uint8Array | null> {
   if (payload.length > MAX_FRAME_BYTES) return Promise.resolve(null);
+  const { address, data } = route.outgoing({ address: to, data: encodeFrame(payload) }, 'tcp');
   return new Promise((resolve) => {
     const socket = createConnection({
-      host: to.host,
-      port: to.port,
+      host: address.host,
+      port: address.port,
       ...(bindAddress === '0.0.0.0' ? {} : { localAddress: bindAddress }),
     });
     const reader = new FrameReader();
@@ -130,7 +133,7 @@ export function requestFrame(
       socket.destroy();
       resolve(response);
     };
-    socket.on('connect', () => socket.write(encodeFrame(payload)));
+    socket.on('connect', () => socket.write(data));
     socket.on('data', (chunk: Buffer) => {
       const response = reader.feed(chunk);
       if (response !== null) finish(response === 'too-long' ? null : response);

@@ -17,6 +17,8 @@ const REFRESH_MS = 500;
  * @param bindAddress this agent's own bind address, which shows whether there is such a block
  */
 export function listeningAddress(privateIp: string, bindAddress: string): string {
+  // All nodes share this address if the system has no others.
+  if (bindAddress === '127.0.0.1') return bindAddress;
   const loopbackPrefix = /^127\.\d+\./;
   const bindPrefix = loopbackPrefix.exec(bindAddress)?.[0];
   return bindPrefix === undefined ? privateIp : privateIp.replace(loopbackPrefix, bindPrefix);

@@ -5,6 +5,7 @@
 import { isIPv4 } from 'node:net';
 import { type Credentials, credentialsIn } from '../../aws/client.js';
 import type { LogLevel } from '../../core/log.js';
+import type { Tunnel } from '../../core/loopback.js';
 import { type Failure, failure, type Result, success } from '../../core/result.js';
 import { VISIBLE_GPUS } from '../../core/sizes/gpus.js';
 import { LOG_LEVELS } from '../base/log.js';
@@ -18,6 +19,11 @@ export interface Config {
    * share a machine need this.
    */
   readonly localPorts: ReadonlyMap<number, number>;
+  /**
+   * SYNKTI_TUNNEL: the UDP and the TCP port through which a rehearsal carries gossip if its nodes share 127.0.0.1, or
+   * null. `localPorts` then replaces the gossip port too.
+   */
+  readonly tunnel: Tunnel | null;
   /** SYNKTI_STATE_DIR: the folder for logs and for state that outlives a restart. The default is /var/lib/synkti. */
   readonly stateDir: string;
   /**
@@ -117,6 +123,10 @@ export function readConfig(env: Readonly<Record<string, string | undefined>>): R
   const localPorts = parsePortMap(env.SYNKTI_LOCAL_PORTS ?? '');
   if (localPorts === null) return invalid('SYNKTI_LOCAL_PORTS', 'ports such as 8080=20001');
 
+  const [udp = 0, tcp = 0] = (env.SYNKTI_TUNNEL ?? '').split(',').map(Number);
+  const tunnel = env.SYNKTI_TUNNEL ? { udp, tcp } : null;
+  if (tunnel !== null && ![udp, tcp].every(isPort)) return invalid('SYNKTI_TUNNEL', 'two ports such as 50001,50002');
+
   const credentialsPort = env.SYNKTI_CREDENTIALS_PORT ? Number(env.SYNKTI_CREDENTIALS_PORT) : null;
   if (credentialsPort !== null && !isPort(credentialsPort)) return invalid('SYNKTI_CREDENTIALS_PORT', 'a port');
 
@@ -132,6 +142,7 @@ export function readConfig(env: Readonly<Record<string, string | undefined>>): R
     deregistrationDelayMs: delay === '' ? null : Number(delay),
     credentialsPort,
     localPorts,
+    tunnel,
     stateDir: env.SYNKTI_STATE_DIR ?? DEFAULT_STATE_DIR,
     http,
     keepInstance: !['', '0', 'false'].includes(env.SYNKTI_KEEP_INSTANCE ?? ''),

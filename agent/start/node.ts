@@ -14,6 +14,7 @@ import { retryStartupStep } from '../base/retry.js';
 import { withStoredVariables } from '../base/variables.js';
 import { type Envelope, type GossipSocket, openGossipSocket } from '../gossip/gossip-socket.js';
 import { createEnvelope, readKeyring } from '../gossip/keyring.js';
+import { DIRECT, throughTunnel } from '../gossip/route.js';
 import { NodeHost, type NodeHostOptions } from '../host/host.js';
 import { maintainNodesFile, nodesFilePath } from '../host/nodes-file.js';
 import { queueToWatch, watchBacklog } from '../host/sqs-backlog.js';
@@ -109,21 +110,23 @@ async function openGossip(
   const initial = await runStep('keyring', read);
   if (initial === null) return null;
   const envelope = createEnvelope({ initial, cluster: identity.cluster, clock, read, log: log.write, shutdown });
-  const socket = await runStep('gossip', () => tryListen(config.bindAddress, gossip.port, envelope, targets));
+  const socket = await runStep('gossip', () => tryListen(config, gossip.port, envelope, targets));
   if (socket !== null) closers.push(() => socket.close());
   return socket;
 }
 
 async function tryListen(
-  bindAddress: string,
-  port: number,
+  { bindAddress, localPorts, tunnel }: Agent['config'],
+  gossipPort: number,
   envelope: Envelope,
   targets: EventTargets,
 ): Promise<Result<GossipSocket>> {
+  const port = tunnel === null ? gossipPort : (localPorts.get(gossipPort) ?? gossipPort);
   try {
     const socket = await openGossipSocket({
       bindAddress,
       port,
+      route: tunnel === null ? DIRECT : throughTunnel(tunnel, gossipPort),
       envelope,
       onDatagram: (from, messages) => targets.host?.push({ type: 'datagram', from, messages }),
       onExchange: (connection, exchange) => targets.host?.push({ type: 'exchange', connection, exchange }),

@@ -1,5 +1,7 @@
-import { createServer, type Server } from 'node:net';
-import { listen } from './wire/server.js';
+import type { Server } from 'node:net';
+import { LOCALHOST } from '../../core/loopback.js';
+import { messageOf } from '../../core/text/error-message.js';
+import { hasAddress, hasAllAddresses, isPortFree, occupy } from './loopback.js';
 
 /**
  * Loopback addresses of a run. A run owns two blocks of 256 x 256 addresses, 127.A.0.0/16 and 127.(A+1).0.0/16, so that
@@ -10,29 +12,52 @@ import { listen } from './wire/server.js';
  *                                                      127.(A+1).z.n  address of the node's processes
  *
  * A run also owns 200 ports on all addresses, for services that ignore the node's address.
+ *
+ * If the system lacks these addresses, all nodes share 127.0.0.1 and differ by their ports, and the addresses above are only
+ * names. A run can also ask for aliases that the user has added. Its nodes take turns with those, in any zone.
  */
 export class AddressBlock {
   /** A, an even number. */
   readonly block: number;
+  /** This is true if everything listens on 127.0.0.1. */
+  readonly isShared: boolean;
   readonly #lock: Server;
+  readonly #capacity: number;
   /** Number of nodes by zone. */
   readonly #nodes = new Map<number, number>();
   /** Addresses and local ports of machines, by the address that peers see. */
-  readonly #machines = new Map<string, { readonly inside: string; readonly ports: ReadonlyMap<number, number> }>();
+  readonly #machines = new Map<string, { readonly inside: string; readonly ports: Map<number, number> }>();
+  /** These machines had not terminated at the last launch. */
+  readonly #running = new Set<string>();
   #balancers = 0;
   #ports = 0;
+  #aliases = 0;
 
-  /** @param lock the server that reserves the block */
-  constructor(block: number, lock: Server) {
+  /**
+   * @param lock the server that reserves the block
+   * @param capacity for how many nodes the system has addresses: none, some with aliases, or infinitely many
+   */
+  constructor(block: number, lock: Server, capacity: number) {
+    this.isShared = capacity === 0;
+    this.#capacity = capacity;
     this.block = block;
     this.#lock = lock;
   }
 
   /** Address for one load balancer. @throws AddressError when all are in use. */
   nextBalancer(): string {
-    if (this.#balancers >= 250) throw usedUp('load balancers', 250);
-    this.#balancers++;
-    return `127.${this.block}.0.${1 + this.#balancers}`;
+    const [subnet, limit] = this.#hasAliases ? [ALIAS_SUBNET, FIRST_NODE - FIRST_BALANCER] : [0, 250];
+    if (this.#balancers >= limit) throw usedUp('load balancers', limit);
+    return `127.${this.block}.${subnet}.${FIRST_BALANCER + this.#balancers++}`;
+  }
+
+  get #hasAliases(): boolean {
+    return !this.isShared && Number.isFinite(this.#capacity);
+  }
+
+  /** Returns where a server of the emulator listens that stands for this address and port. Port 0 is any free one. */
+  placeOf(host: string, port: number): { readonly host: string; readonly port: number } {
+    return this.isShared ? { host: LOCALHOST, port: 0 } : { host, port };
   }
 
   /** Addresses for one node. A run never reuses them. `zone` counts from 0. @throws AddressError. */
@@ -44,7 +69,15 @@ export class AddressBlock {
     if (subnet >= 255) throw usedUp('nodes of a zone', n);
     this.#nodes.set(zone, n + 1);
     const host = `${subnet}.${FIRST_NODE + (n % NODES_PER_SUBNET)}`;
-    return { eni: `127.${this.block}.${host}`, inside: `127.${this.block + 1}.${host}` };
+    return { eni: `127.${this.block}.${host}`, inside: this.isShared ? LOCALHOST : `127.${this.block + 1}.${host}` };
+  }
+
+  #nextAlias(taken: readonly string[]): NodeAddress {
+    for (let tries = 0; tries < this.#capacity; tries++) {
+      const next = aliasOf(FIRST_NODE + (this.#aliases++ % this.#capacity));
+      if (!taken.includes(next.eni)) return next;
+    }
+    throw usedUp('nodes', this.#capacity);
   }
 
   /** Returns the next of the run's ports. A run uses its first port again after the last one. */
@@ -61,23 +94,51 @@ export class AddressBlock {
     services: readonly number[],
     others: Iterable<{ readonly record: { readonly state: string; readonly privateIp: string } }>,
   ): string | null {
+    const running = [...others].flatMap(({ record }) => (record.state === 'terminated' ? [] : [record.privateIp]));
     let next: NodeAddress;
     try {
-      next = this.nextNode(zone);
+      next = this.#hasAliases ? this.#nextAlias(running) : this.nextNode(zone);
     } catch (error) {
       if (error instanceof AddressError) return null;
       throw error;
     }
-    const running = [...others].filter(({ record }) => record.state !== 'terminated');
-    const used = new Set(running.flatMap(({ record }) => [...this.portsOf(record.privateIp).values()]));
-    const freePort = (): number => {
-      let port = this.nextPort();
-      for (let tries = 1; used.has(port) && tries < PORTS_PER_RUN; tries++) port = this.nextPort();
-      return port;
-    };
-    const ports = new Map(services.map((service) => [service, freePort()]));
+    for (const eni of this.#running) if (!running.includes(eni)) this.#running.delete(eni);
+    // With addresses of their own, two machines can have the same port. Otherwise, `secure` rejects it.
+    const ports = new Map(services.map((service) => [service, this.#unusedPort() ?? this.nextPort()]));
     this.#machines.set(next.eni, { inside: next.inside, ports });
+    this.#running.add(next.eni);
     return next.eni;
+  }
+
+  #usersOf(port: number): number {
+    return [...this.#running].flatMap((eni) => [...this.portsOf(eni).values()]).filter((one) => one === port).length;
+  }
+
+  #unusedPort(): number | null {
+    for (let tries = 0; tries < PORTS_PER_RUN; tries++) {
+      const port = this.nextPort();
+      if (this.#usersOf(port) === 0) return port;
+    }
+    return null;
+  }
+
+  /** Before a machine boots on the shared address, replaces those of its ports that others use. @throws AddressError */
+  async secure(eni: string): Promise<void> {
+    const ports = this.#machines.get(eni)?.ports;
+    if (!this.isShared || ports === undefined) return;
+    for (let [service, port] of ports) {
+      for (let tries = 0; this.#usersOf(port) > 1 || !(await isPortFree(port)); tries++) {
+        if (tries === PORTS_PER_RUN) {
+          const advice = 'Start fewer nodes, or stop the programs that use them.';
+          throw new AddressError(
+            'ADDRESSES_USED_UP',
+            `The ${tries} ports around ${LOCALHOST}:${port} are in use. ${advice}`,
+          );
+        }
+        port = this.nextPort();
+        ports.set(service, port);
+      }
+    }
   }
 
   /** The address that the machine's processes bind. */
@@ -123,6 +184,10 @@ export const PORTS_PER_RUN = 200;
 /** The run that listens on this address owns the block. */
 const LOCK_HOST = '255.254';
 const LOCK_PORT = 47_127;
+/** Without that address, the lock is a port of 127.0.0.1: this number plus the block's. */
+const SHARED_LOCK_PORTS = 19_700;
+const ALIAS_SUBNET = 1;
+const FIRST_BALANCER = 2;
 /** The third octets of a zone are z+1, z+1+16, ...: 16 zones with 15 x 240 nodes each. */
 const MAX_ZONES = 16;
 const FIRST_NODE = 10;
@@ -131,22 +196,24 @@ const NODES_PER_SUBNET = 240;
 interface AddressOptions {
   /** Blocks to try; default 64, 66, ... 190. */
   readonly blocks?: readonly number[];
+  /** The run uses aliases if the system has them for this many nodes, and no other run uses them. The default is 0: never. */
+  readonly aliases?: number | undefined;
 }
 
 /** Finds a free pair of blocks. @throws AddressError */
 export async function allocateAddresses(options: AddressOptions = {}): Promise<AddressBlock> {
   const blocks =
     options.blocks ?? Array.from({ length: (LAST_BLOCK - FIRST_BLOCK) / 2 + 1 }, (_, i) => FIRST_BLOCK + 2 * i);
+  const hasAll = await hasAllAddresses().catch((error) => Promise.reject(unusable(error)));
+  const aliases = hasAll ? 0 : await usableAliases(options.aliases ?? 0);
   for (const block of blocks) {
-    const lock = await tryLock(`127.${block}.${LOCK_HOST}`);
-    if (lock === null) continue;
-    try {
-      await probe(`127.${block + 1}.${LOCK_HOST}`);
-    } catch (error) {
-      lock.close();
-      throw error;
-    }
-    return new AddressBlock(block, lock);
+    const isForAliases = !hasAll && block === FIRST_BLOCK;
+    if (isForAliases && aliases === 0) continue;
+    const lock = await (hasAll
+      ? tryLock(`127.${block}.${LOCK_HOST}`, LOCK_PORT)
+      : tryLock(LOCALHOST, SHARED_LOCK_PORTS + block));
+    if (lock !== null)
+      return new AddressBlock(block, lock, hasAll ? Number.POSITIVE_INFINITY : isForAliases ? aliases : 0);
   }
   throw new AddressError(
     'NO_FREE_BLOCK',
@@ -161,39 +228,41 @@ const usedUp = (what: string, limit: number): AddressError =>
   );
 
 /** Null when another run owns the block. */
-async function tryLock(host: string): Promise<Server | null> {
+async function tryLock(host: string, port: number): Promise<Server | null> {
   try {
-    return await listenOn(host, LOCK_PORT);
+    return await occupy(host, port);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'EADDRINUSE') return null;
-    throw loopbackError(host, (error as NodeJS.ErrnoException).code ?? String(error));
+    throw unusable(error);
   }
 }
 
-async function probe(host: string): Promise<void> {
-  try {
-    const server = await listenOn(host, 0);
-    await new Promise<void>((resolve) => server.close(() => resolve()));
-  } catch (error) {
-    throw loopbackError(host, (error as NodeJS.ErrnoException).code ?? String(error));
-  }
-}
-
-/** Explains why the system rejected a loopback address with `code`. */
-export function loopbackError(host: string, code: string): AddressError {
-  if (code !== 'EADDRNOTAVAIL') {
-    return new AddressError('NO_LOOPBACK_BLOCK', `Cannot use the loopback address ${host} (${code}).`);
-  }
-  // Linux accepts all of 127.0.0.0/8. BSD systems accept only addresses that were added one by one.
-  return new AddressError(
+const unusable = (error: unknown): AddressError =>
+  new AddressError(
     'NO_LOOPBACK_BLOCK',
-    `This system lacks the loopback address ${host}. Every node needs its own address. Use Linux ` +
-      `(a container is enough), or add the address: sudo ifconfig lo0 alias ${host}`,
+    `Cannot use the loopback interface: ${messageOf(error)}. Check that it is up, and that programs may listen on it.`,
   );
+
+const aliasOf = (host: number | string): NodeAddress => ({
+  eni: `127.${FIRST_BLOCK}.${ALIAS_SUBNET}.${host}`,
+  inside: `127.${FIRST_BLOCK + 1}.${ALIAS_SUBNET}.${host}`,
+});
+
+const lastAlias = (nodes: number): number => FIRST_NODE + Math.min(nodes, NODES_PER_SUBNET) - 1;
+
+/** Returns for how many nodes `aliasCommand(nodes)` adds addresses, or 0 if one of them is missing. */
+async function usableAliases(nodes: number): Promise<number> {
+  for (let host = FIRST_BALANCER; nodes > 0 && host <= lastAlias(nodes); host++) {
+    const { eni, inside } = aliasOf(host);
+    if (!(await hasAddress(eni)) || !(await hasAddress(inside))) return 0;
+  }
+  return Math.min(nodes, NODES_PER_SUBNET);
 }
 
-async function listenOn(host: string, port: number): Promise<Server> {
-  const server = createServer((socket) => socket.destroy()).unref();
-  await listen(server, host, port);
-  return server;
+/** Returns one command that adds the addresses for the load balancers and for this many simultaneous nodes. */
+export function aliasCommand(nodes: number): string {
+  const { eni, inside } = aliasOf('$n');
+  const add =
+    process.platform === 'linux' ? 'ip address replace $a/32 dev lo' : 'ifconfig lo0 alias $a netmask 0xffffffff';
+  return `sudo sh -c 'for n in $(seq ${FIRST_BALANCER} ${lastAlias(nodes)}); do for a in ${eni} ${inside}; do ${add}; done; done'`;
 }

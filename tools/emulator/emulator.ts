@@ -27,7 +27,7 @@ import { fisService } from './fis/service.js';
 import { gate } from './iam/gate.js';
 import { iamService } from './iam/service.js';
 import { CredentialIssuer, type UserKeys } from './imds/credentials.js';
-import { Instances } from './instances.js';
+import { Instances, NODE_PORT } from './instances.js';
 import { lambdaService } from './lambda/service.js';
 import { LogGroups, logsService } from './logs/service.js';
 import { createRunDir } from './machines/run-dir.js';
@@ -84,11 +84,14 @@ async function openRun(options: EmulatorOptions, cleanups: CleanUp[]): Promise<R
   const rng = seededRng(options.seed);
   const rngs = { ec2: forkRng(rng, 'ec2'), faults: forkRng(rng, 'faults'), network: forkRng(rng, 'network') };
   const context = () => ({ nowMs: clock.now(), wallMs: clock.wall(), rng: rngs.ec2 });
-  const addresses = await allocateAddresses();
+  const addresses = await allocateAddresses({ aliases: options.aliases });
   cleanups.push(() => addresses.release());
   const dir = await createRunDir(options.runDir);
   cleanups.push(() => (options.keepFiles === true ? undefined : dir.remove()));
   const zoneNames = options.zones.map(({ name }) => name);
+  const { machine } = options;
+  const mainPorts = addresses.isShared && machine !== null ? [NODE_PORT, ...(machine.mainPorts ?? [])] : [];
+  const ports = [...(machine?.ports ?? []), ...mainPorts];
   const model: Ec2Model = createModel(
     {
       ...DEFAULT_EC2,
@@ -99,8 +102,7 @@ async function openRun(options: EmulatorOptions, cleanups: CleanUp[]): Promise<R
       shutdownMs: options.shutdownMs ?? DEFAULT_EC2.shutdownMs,
       describeLagMs: faults.describeLagMs,
       behavior: { ...DEFAULT_BEHAVIOR, ...options.behavior },
-      nextAddress: (zone) =>
-        addresses.allocate(zoneNames.indexOf(zone), options.machine?.ports ?? [], model.instances.values()),
+      nextAddress: (zone) => addresses.allocate(zoneNames.indexOf(zone), ports, model.instances.values()),
     },
     context(),
   );
@@ -285,7 +287,7 @@ const permissionCheck = ({ model }: Run, { events, elb, s3, stacks, secrets }: E
   });
 
 function interfaceOf(
-  { region, clock, dir, network }: Run,
+  { region, clock, dir, network, addresses }: Run,
   {
     elb,
     events,
@@ -321,6 +323,7 @@ function interfaceOf(
       AWS_SECRET_ACCESS_KEY: userKeys.secretAccessKey,
       AWS_EC2_METADATA_DISABLED: 'true',
     },
+    sharesAddress: addresses.isShared,
     network,
     iam,
     functions,

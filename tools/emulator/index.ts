@@ -1,7 +1,7 @@
 /** The entry point of the AWS emulator. Other folders import only this file, or parts.ts. */
 
 export { unzip } from '../../aws/zip.js';
-export { AddressError } from './address.js';
+export { AddressError, aliasCommand } from './address.js';
 export { deploy, type Stack } from './cloudformation/deploy.js';
 export type { ResourceEvent } from './cloudformation/engine.js';
 export { DeployError } from './cloudformation/errors.js';

@@ -1,3 +1,4 @@
+import type { Tunnel } from '../../core/loopback.js';
 import { messageOf } from '../../core/text/error-message.js';
 import { nextDeadlineMs } from './ec2/model/launch.js';
 import { advance, shutDownFromInside } from './ec2/model/life.js';
@@ -13,7 +14,7 @@ import type { BootingNode, MachineOptions } from './options.js';
 import type { InstanceView, Run } from './run.js';
 
 /** Port for traffic between nodes. */
-const NODE_PORT = 7946;
+export const NODE_PORT = 7946;
 /** Longest sleep. `setTimeout` supports at most 24 days. */
 const MAX_SLEEP_MS = 60_000;
 /** Share of the time between shutting-down and terminated that a machine has after SIGTERM. */
@@ -84,6 +85,7 @@ export class Instances {
     return {
       ...record,
       insideIp: this.#run.addresses.insideOf(record.privateIp),
+      localPorts: Object.fromEntries(this.#run.addresses.portsOf(record.privateIp)),
       cut: this.#run.network.isDisconnected(record.instanceId),
       pid: this.machines?.get(record.instanceId)?.mainPid ?? null,
     };
@@ -138,7 +140,8 @@ export class Instances {
     if (record !== undefined) {
       const instance = { ...this.viewOf(record), state: to };
       this.#run.report({ type: 'instance-state', instanceId, from, to, cause, instance }, wallMs);
-      if (to === 'running') this.#enqueue(instanceId, () => this.#boot(record));
+      if (to === 'running')
+        this.#enqueue(instanceId, () => this.#boot(record).catch((error) => this.#bootFailed(instanceId, error)));
     }
     if (to === 'shutting-down' && (cause === 'user' || cause === 'guest')) {
       const graceMs = Math.floor(this.#run.model.options.shutdownMs * GRACE_SHARE);
@@ -178,9 +181,9 @@ export class Instances {
   async #boot({ instanceId, privateIp }: InstanceRecord): Promise<void> {
     const { network, faults, clock, addresses } = this.#run;
     if (this.#alive(instanceId) === null) return;
+    await addresses.secure(privateIp);
     const imds = await Imds.start({
-      host: privateIp,
-      port: IMDS_PORT,
+      ...addresses.placeOf(privateIp, IMDS_PORT),
       tree: () => this.#tree(instanceId),
       interruption: () => faults.imds(instanceId, clock.now()),
       now: clock.now,
@@ -188,11 +191,11 @@ export class Instances {
     this.#imds.set(instanceId, imds);
     const local = addresses.portsOf(privateIp);
     const services = new Map(this.#machine?.privatePorts?.map((port) => [port, local.get(port) ?? port]));
-    await network.attach({
+    const tunnel = await network.attach({
       instanceId,
       eni: privateIp,
       inside: addresses.insideOf(privateIp),
-      port: NODE_PORT,
+      port: addresses.isShared ? (local.get(NODE_PORT) ?? NODE_PORT) : NODE_PORT,
       services,
     });
     const record = this.#alive(instanceId);
@@ -203,7 +206,7 @@ export class Instances {
     }
     const machine = this.#machine;
     if (machine === null || this.machines === null) return;
-    const environment = this.#environment(record, imds.url);
+    const environment = this.#environment(record, imds.url, tunnel);
     if (machine.plan === undefined) {
       this.machines.boot(instanceId, environment);
       return;
@@ -218,12 +221,24 @@ export class Instances {
     }
   }
 
-  #environment({ instanceId, privateIp }: InstanceRecord, imdsUrl: string): Record<string, string> {
+  /** This computer lacks something that the instance needs, such as a port. */
+  #bootFailed(instanceId: string, error: unknown): void {
+    const advice =
+      (error as NodeJS.ErrnoException).code === 'EADDRINUSE' ? '. Stop the program that uses this port.' : '';
+    this.#run.report({ type: 'trouble', instanceId, message: messageOf(error) + advice, preventsBoot: true });
+  }
+
+  #environment(
+    { instanceId, privateIp }: InstanceRecord,
+    imdsUrl: string,
+    tunnel: Tunnel | null,
+  ): Record<string, string> {
     const { addresses, dir, endpoint } = this.#run;
     return {
       ...this.#machine?.environment?.({
         address: addresses.insideOf(privateIp),
         ports: addresses.portsOf(privateIp),
+        tunnel,
         directory: this.machines?.directoryOf(instanceId) ?? dir.path,
         mark: this.machines?.markOf(instanceId) ?? '',
       }),

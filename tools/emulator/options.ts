@@ -1,4 +1,5 @@
 import type { AwsBehavior } from '../../aws/behavior.js';
+import type { Tunnel } from '../../core/loopback.js';
 import { messageOf } from '../../core/text/error-message.js';
 import type { TemplateHooks } from './cloudformation/hooks.js';
 import type { PoolOptions, ZoneOptions } from './ec2/model/types.js';
@@ -13,6 +14,8 @@ export interface EmulatorOptions {
   readonly seed: number | string;
   /** Port of the AWS endpoint on 127.0.0.1. Default 0: any free port. */
   readonly port?: number;
+  /** On macOS, use the addresses of `aliasCommand` for this many nodes if they are free. Default: nodes share 127.0.0.1. */
+  readonly aliases?: number;
   /** Default `us-east-1`. */
   readonly region?: string;
   readonly zones: readonly ZoneOptions[];
@@ -62,6 +65,8 @@ export interface MachineOptions {
    * addresses. Load balancers use the local ports. Default: none.
    */
   readonly ports?: readonly number[];
+  /** The main process listens on these ports. They get local ports only if machines share their address. Default: none. */
+  readonly mainPorts?: readonly number[];
   /** These services are also reachable at the private IP of their machine, under their own port. Default: none. */
   readonly privatePorts?: readonly number[];
   /** Name of the systemd unit that SSM commands find on the machine. Default `main`. */
@@ -81,6 +86,8 @@ export interface MachinePlace {
   readonly address: string;
   /** Local ports by the ports of `MachineOptions.ports`. */
   readonly ports: ReadonlyMap<number, number>;
+  /** It reaches other machines through this if they share their address. Otherwise, it is null. */
+  readonly tunnel: Tunnel | null;
   /** Its working directory. */
   readonly directory: string;
   /** `<run>/<instance ID>`, which is unique on this computer. */

@@ -58,6 +58,8 @@ type Shown =
 export interface InstanceView extends Pick<InstanceRecord, Shown> {
   /** The address that its processes bind. */
   readonly insideIp: string;
+  /** Its processes listen on these local ports in place of the usual ones. */
+  readonly localPorts: Readonly<Record<number, number>>;
   /** True while the instance is disconnected from the network. */
   readonly cut: boolean;
   /** Process ID of the main process; null when it does not run. */
@@ -110,4 +112,9 @@ type Happening =
       readonly messageId: string;
       readonly body: string;
     }
-  | { readonly type: 'trouble'; readonly instanceId: string | null; readonly message: string };
+  | {
+      readonly type: 'trouble';
+      readonly instanceId: string | null;
+      readonly message: string;
+      readonly preventsBoot?: true;
+    };

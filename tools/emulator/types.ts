@@ -26,6 +26,8 @@ export interface AwsEmulator
   readonly deployerKeys: UserKeys;
   /** Environment variables for the AWS CLI and SDKs. */
   readonly environment: Readonly<Record<string, string>>;
+  /** This is true if all nodes listen on 127.0.0.1, because the system has no addresses for them. */
+  readonly sharesAddress: boolean;
   readonly network: Network;
   readonly elb: Elbv2;
   readonly s3: S3;

@@ -18,6 +18,7 @@ import { followNodes } from './job/job-nodes.js';
 import { jobVariables } from './job/job-settings.js';
 import { describeAnswer } from './llm/facts.js';
 import { type LlmTraffic, startAnswers, startRelay } from './llm/traffic.js';
+import { watchStarts } from './node/failed-start.js';
 import type { RunFigures } from './report/figures.js';
 import { openSession, READY_TEXT, type RunOptions, type Session } from './report/session.js';
 import { leftoversOf, UsageWatch } from './report/usage.js';
@@ -73,11 +74,19 @@ export async function run(options: RunOptions): Promise<RunEnd> {
   const closers: (() => unknown)[] = options.keepsStack ? [] : [() => options.settings.stack?.remove()];
   try {
     const session = await openSession(options, (close) => closers.push(close));
-    const end = await rehearse(session);
+    const end = await unlessNodeFails(session);
     return options.signal.aborted && end.type !== 'played' ? { type: 'stopped' } : end;
   } finally {
     for (const close of closers.reverse()) await close();
   }
+}
+
+/** Ends the rehearsal as soon as a node cannot start on this machine. @throws Error with the reason */
+async function unlessNodeFails(session: Session): Promise<RunEnd> {
+  const failed = watchStarts(session);
+  return rehearse({ ...session, signal: AbortSignal.any([session.signal, failed]) }).finally(() =>
+    failed.throwIfAborted(),
+  );
 }
 
 async function rehearse(session: Session): Promise<RunEnd> {

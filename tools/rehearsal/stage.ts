@@ -13,6 +13,7 @@ import {
 } from '../emulator/index.js';
 import { BOOTED_SHUTDOWN_MS, planOfBoot } from './boot/node.js';
 import type { Bundles } from './bundles.js';
+import { wantedAddresses } from './node/addresses.js';
 import { NODE_MACHINE, planFromUserData } from './node/boot.js';
 import { subnetOf } from './pools.js';
 import type { Settings } from './settings.js';
@@ -36,6 +37,7 @@ export async function openCloud(
   try {
     const cloud = await startEmulator({
       seed: settings.seed,
+      aliases: wantedAddresses(settings),
       port: settings.endpointPort,
       ...(settings.otherServices === null ? {} : { otherServices: settings.otherServices }),
       region: location.region,

@@ -92,8 +92,7 @@ export class Elbv2 {
     let serial = 0;
     try {
       const opened = await Balancer.start({
-        host: balancer.address,
-        port: listener.actualPort,
+        ...this.run.addresses.placeOf(balancer.address, listener.actualPort),
         route: ({ method = 'GET', url = '/', headers }) => {
           const action = actionFor({ method, url, headers }, listener.rules, listener.action);
           const groupArn = groupFor(action, serial++, (arn) => this.model.group(arn).hadTargets === true);

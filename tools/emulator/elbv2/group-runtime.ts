@@ -126,7 +126,7 @@ export class GroupRuntime implements CandidateSource {
     const isInstance = this.#group.targetType === 'instance';
     const found = isInstance
       ? model.instances.get(id)
-      : [...model.instances.values()].find(({ record }) => record.privateIp === id);
+      : [...model.instances.values()].findLast(({ record }) => record.privateIp === id);
     if (found === undefined) return isInstance ? null : { key, instanceId: null, host: id, port };
     const { instanceId, privateIp } = found.record;
     const localPort = addresses.portsOf(privateIp).get(port) ?? port;

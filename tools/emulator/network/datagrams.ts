@@ -1,16 +1,18 @@
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
+import { decodePeer, encodePeer, PEER_BYTES } from '../../../core/loopback.js';
 import { chance, randomBetween } from '../../../core/rng.js';
 import type { Rng } from '../../../core/time.js';
 import type { NetworkFaults } from '../faults/options.js';
-import type { Nic, Reach } from './reach.js';
+import { isTunneled, type Nic, type Reach } from './reach.js';
 
 /** Maximum number of datagrams in transit. Further ones are dropped, as in a full queue. */
 const MAX_DELAYED = 10_000;
 
 /**
  * Carries datagrams between nodes. B's socket receives a datagram from A's inside address, and A's socket forwards it.
- * So B sees A's ENI as the source and can reply to it.
+ * So B sees A's ENI as the source and can reply to it. With tunnels, A's socket receives the datagram, and replaces B's
+ * ENI at its start with A's.
  */
 export class DatagramRelay {
   readonly #reach: Reach;
@@ -25,15 +27,21 @@ export class DatagramRelay {
     this.#faults = faults;
   }
 
-  /** Rejects with the system's error. */
-  async attach(nic: Nic): Promise<void> {
+  /** Returns the port of the node's socket. Rejects with the system's error. */
+  async attach(nic: Nic): Promise<number> {
     const socket = createSocket('udp4');
-    socket.bind({ address: nic.eni, port: nic.port, exclusive: true });
+    const place = isTunneled(nic) ? { address: nic.inside, port: 0 } : { address: nic.eni, port: nic.port };
+    socket.bind({ ...place, exclusive: true });
     await once(socket, 'listening');
     // Some systems report an error for a closed port. A real network drops the datagram.
     socket.on('error', () => {});
-    socket.on('message', (data, sender) => this.#receive(nic, data, sender.address));
+    socket.on('message', (data, sender) => {
+      if (!isTunneled(nic)) return this.#receive(this.#reach.nicAt(sender.address), nic, data);
+      const forwarded = Buffer.concat([encodePeer(nic.eni), data.subarray(PEER_BYTES)]);
+      if (sender.port === nic.port) this.#receive(nic, this.#reach.nicAt(decodePeer(data)), forwarded);
+    });
     this.#sockets.set(nic.instanceId, socket);
+    return socket.address().port;
   }
 
   detach(instanceId: string): void {
@@ -47,10 +55,9 @@ export class DatagramRelay {
     for (const id of [...this.#sockets.keys()]) this.detach(id);
   }
 
-  /** Drops datagrams from an address of no node. */
-  #receive(to: Nic, data: Buffer, senderAddress: string): void {
-    const from = this.#reach.nicAt(senderAddress);
-    if (from === undefined) return;
+  /** Drops datagrams from or to an address of no node. */
+  #receive(from: Nic | undefined, to: Nic | undefined, data: Buffer): void {
+    if (from === undefined || to === undefined) return;
     // Draw random values also for blocked datagrams, so that a partition does not change the faults of other ones.
     for (const delayMs of deliveries(this.#faults, this.#rng)) {
       if (!this.#reach.connected(from.instanceId, to.instanceId)) return;

@@ -1,7 +1,8 @@
+import type { Tunnel } from '../../../core/loopback.js';
 import type { Rng } from '../../../core/time.js';
 import type { NetworkFaults } from '../faults/options.js';
 import { DatagramRelay } from './datagrams.js';
-import { type Nic, Reach } from './reach.js';
+import { isTunneled, type Nic, Reach } from './reach.js';
 import { StreamRelay } from './streams.js';
 
 /**
@@ -17,12 +18,13 @@ export class Network extends Reach {
     this.#datagrams = new DatagramRelay(this, rng, faults);
   }
 
-  /** Connects a node to the network. Rejects with the system's error, such as `EADDRINUSE`. */
-  async attach(nic: Nic): Promise<void> {
+  /** Connects a node to the network, and returns its tunnel if it needs one. Rejects with the system's error, such as `EADDRINUSE`. */
+  async attach(nic: Nic): Promise<Tunnel | null> {
     this.add(nic);
     try {
-      await this.#datagrams.attach(nic);
-      await this.#streams.attach(nic);
+      const udp = await this.#datagrams.attach(nic);
+      const tcp = await this.#streams.attach(nic);
+      return isTunneled(nic) ? { udp, tcp } : null;
     } catch (error) {
       this.detach(nic.instanceId);
       this.reconnect(nic.instanceId);

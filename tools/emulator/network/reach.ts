@@ -1,3 +1,4 @@
+import { LOCALHOST } from '../../../core/loopback.js';
 import { trim } from '../trim.js';
 
 /** A node's network interface. Traffic to `eni:port` is forwarded to `inside:port`. */
@@ -11,28 +12,34 @@ export interface Nic {
   readonly services?: ReadonlyMap<number, number>;
 }
 
+/** Such a node has no address of its own. Nothing listens on its ENI, and its traffic passes through a `Tunnel`. */
+export const isTunneled = ({ inside }: Nic): boolean => inside === LOCALHOST;
+
+/** The address by which traffic names a node: as its sender, or in a tunnel as its recipient. */
+const keyOf = (nic: Nic): string => (isTunneled(nic) ? nic.eni : nic.inside);
+
 /** Maximum number of retained disconnected nodes. */
 const MAX_RETIRED = 50_000;
 
 /** Records the nodes, and which of them can reach each other: disconnected nodes, and partitions between groups. */
 export class Reach {
   readonly #nics = new Map<string, Nic>();
-  readonly #insides = new Map<string, Nic>();
+  readonly #byAddress = new Map<string, Nic>();
   readonly #disconnected = new Set<string>();
   #groups = new Map<string, number>();
 
   add(nic: Nic): void {
     this.#nics.set(nic.instanceId, nic);
-    this.#insides.set(nic.inside, nic);
+    this.#byAddress.set(keyOf(nic), nic);
   }
 
   nicOf(instanceId: string): Nic | undefined {
     return this.#nics.get(instanceId);
   }
 
-  /** Finds the node whose processes bind an address. */
-  nicAt(inside: string): Nic | undefined {
-    return this.#insides.get(inside);
+  /** Finds the node whose processes bind an address, or the tunneled node with this ENI. */
+  nicAt(address: string): Nic | undefined {
+    return this.#byAddress.get(address);
   }
 
   /** Returns true when packets can travel between the two nodes. */
@@ -68,7 +75,8 @@ export class Reach {
 
   /** Removes a node permanently. It remains disconnected, so that peers get a timeout and not a refused connection. */
   retire(instanceId: string): void {
-    this.#insides.delete(this.#nics.get(instanceId)?.inside ?? '');
+    const nic = this.#nics.get(instanceId);
+    if (nic !== undefined) this.#byAddress.delete(keyOf(nic));
     this.#nics.delete(instanceId);
     this.disconnect(instanceId);
     this.#groups.delete(instanceId);

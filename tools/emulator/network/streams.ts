@@ -1,6 +1,7 @@
 import { connect, createServer, type Server, type Socket } from 'node:net';
+import { decodePeer, PEER_BYTES } from '../../../core/loopback.js';
 import { listen } from '../wire/server.js';
-import type { Nic, Reach } from './reach.js';
+import { isTunneled, type Nic, type Reach } from './reach.js';
 
 /** Limits for connections that stay open during a partition, as on a host that receives no response. */
 const MAX_CONNECTIONS = 2_000;
@@ -30,18 +31,35 @@ export class StreamRelay {
     this.#reach = reach;
   }
 
-  /** Rejects with the system's error. */
-  async attach(nic: Nic): Promise<void> {
+  /** Returns the port of the node's server. Rejects with the system's error. */
+  async attach(nic: Nic): Promise<number> {
     const servers: Server[] = [];
     this.#servers.set(nic.instanceId, servers);
-    const open = async (port: number, inside: Nic, caller?: Nic): Promise<void> => {
-      const server = createServer({ pauseOnConnect: true }, (socket) => this.#accept(inside, socket, caller));
-      await listen(server, nic.eni, port);
+    const open = async (host: string, port: number, accept: (socket: Socket) => void): Promise<number> => {
+      const server = createServer({ pauseOnConnect: true }, (socket) => accept(socket.on('error', () => {})));
+      const actual = await listen(server, host, port);
       servers.push(server);
+      return actual;
     };
-    await open(nic.port, nic);
     // This fails if another program has the port on all addresses, because it would get the requests of the service.
-    for (const [port, local] of nic.services ?? []) await open(port, { ...nic, port: local }, nic);
+    for (const [port, local] of nic.services ?? []) {
+      await open(nic.eni, port, (socket) => this.#accept(nic, { ...nic, port: local }, socket));
+    }
+    if (isTunneled(nic)) return open(nic.inside, 0, (socket) => this.#acceptFromTunnel(nic, socket));
+    return open(nic.eni, nic.port, (socket) =>
+      this.#accept(this.#reach.nicAt(socket.remoteAddress ?? ''), nic, socket),
+    );
+  }
+
+  #acceptFromTunnel(from: Nic, near: Socket): void {
+    const readPeer = (): void => {
+      const peer: Buffer | null = near.read(PEER_BYTES);
+      if (peer === null) return;
+      near.off('readable', readPeer);
+      this.#accept(from, this.#reach.nicAt(decodePeer(peer)), near);
+    };
+    // Until it has named its peer, nothing closes this connection, so it must not keep the process alive.
+    near.unref().on('readable', readPeer);
   }
 
   detach(instanceId: string): void {
@@ -64,10 +82,8 @@ export class StreamRelay {
     for (const one of this.#connections) this.#end(one);
   }
 
-  #accept(to: Nic, near: Socket, caller?: Nic): void {
-    near.on('error', () => {});
-    const from = caller ?? this.#reach.nicAt(near.remoteAddress ?? '');
-    if (from === undefined || this.#connections.size >= MAX_CONNECTIONS) {
+  #accept(from: Nic | undefined, to: Nic | undefined, near: Socket): void {
+    if (from === undefined || to === undefined || this.#connections.size >= MAX_CONNECTIONS) {
       near.destroy();
       return;
     }
@@ -78,7 +94,7 @@ export class StreamRelay {
       this.#suspend(connection);
       return;
     }
-    const far = connect({ host: to.inside, port: to.port, localAddress: from.eni });
+    const far = connect({ host: to.inside, port: to.port, localAddress: isTunneled(from) ? from.inside : from.eni });
     connection.far = far;
     far.setNoDelay(true);
     near.setNoDelay(true);

@@ -30,13 +30,18 @@ import {
 /** Variable of agents that can share a Docker engine. */
 const OWNER = 'SYNKTI_CONTAINER_OWNER';
 
+/** The default port of the agents' status pages. */
+export const PAGES_PORT = 7947;
+
 /** Environment that the agent's unit sets on a real node. */
 export const NODE_MACHINE = {
   unit: 'synkti',
   powerOffExitCodes: [POWER_OFF_EXIT_CODE],
-  environment: ({ address, ports, directory, mark }: MachinePlace): Readonly<Record<string, string>> => ({
+  mainPorts: [PAGES_PORT],
+  environment: ({ address, ports, tunnel, directory, mark }: MachinePlace): Readonly<Record<string, string>> => ({
     SYNKTI_BIND_ADDRESS: address,
     SYNKTI_LOCAL_PORTS: [...ports].map((pair) => pair.join('=')).join(','),
+    ...(tunnel && { SYNKTI_TUNNEL: `${tunnel.udp},${tunnel.tcp}`, SYNKTI_HTTP: String(ports.get(PAGES_PORT)) }),
     SYNKTI_STATE_DIR: `${directory}/state`,
     // Nodes run as the current user, who cannot start programs as other users.
     SYNKTI_TASK_USERS: '',

@@ -7,6 +7,7 @@ import type { Bundles } from '../bundles.js';
 import type { RehearsalTimeline } from '../checks/checks.js';
 import { Recorder } from '../checks/recorder.js';
 import { SizeWatch } from '../checks/size-watch.js';
+import { checkSharedAddress } from '../node/addresses.js';
 import { Player } from '../scenario/player.js';
 import type { Settings } from '../settings.js';
 import { defaultStack } from '../stack/default-stack.js';
@@ -107,6 +108,8 @@ export async function openSession(options: RunOptions, atEnd: Session['atEnd']):
     for (const listener of listeners) listener(event);
   });
   atEnd(() => cloud.stop());
+  const limits = cloud.sharesAddress ? checkSharedAddress(settings) : null;
+  if (limits !== null) options.screen.print(limits);
   const read = createLook(cloud, cluster, hung, () => sizes.last);
   const look: Look = () => {
     const view = read();

@@ -112,12 +112,12 @@ export const serviceProcesses = (run: string): ServiceProcess[] =>
 /** Finds the processes of a run that listen on a wrong port or address, and not on the right one. */
 function listenersOf(run: string): Listener[] {
   const sockets = new Map([...openPorts(read('/proc/net/tcp')), ...openPorts(read('/proc/net/tcp6'))]);
-  return serviceProcesses(run).flatMap(({ pid, port: wanted }) => {
+  return serviceProcesses(run).flatMap(({ pid, host, port: wanted }) => {
     const own = list(`/proc/${pid}/fd`).flatMap((fd) => {
       const socket = sockets.get(/^socket:\[(\d+)\]$/.exec(link(`/proc/${pid}/fd/${fd}`))?.[1] ?? '');
       return socket === undefined ? [] : [socket];
     });
-    if (own.some(({ port, scope }) => port === wanted && scope !== '127.0.0.1')) return [];
+    if (own.some(({ port, scope }) => port === wanted && (scope !== '127.0.0.1' || scope === host))) return [];
     const program = read(`/proc/${pid}/cmdline`).split('\0').join(' ').trim().slice(0, 100);
     return own
       .filter(({ port, scope }) => scope !== 'other' || port === wanted)

@@ -75,20 +75,43 @@ const workloadSketch = z
     kind: z.enum(['process', 'container', 'tasks']).catch('process'),
     port: numberOrNull,
     image: textOrNull,
-    health: z.object({ path: textOrNull }).catch({ path: null }),
+    health: z.object({ path: textOrNull, port: numberOrNull }).catch({ path: null, port: null }),
+    balancerHealthPort: numberOrNull,
+    peerPorts: z.array(z.unknown()).catch([]),
     targetGroupArns: z.array(z.unknown()).catch([]),
     sidecars: z.array(z.object({ image: z.string() })).catch([]),
     environment: z
-      .object({ [DATA_BUCKETS]: z.string().catch(''), ENGINES_TARGET_GROUP: z.string().optional() })
+      .object({
+        [DATA_BUCKETS]: z.string().catch(''),
+        ENGINES_TARGET_GROUP: z.string().optional(),
+        ENGINES_URL: z.unknown().optional(),
+      })
       .catch({ [DATA_BUCKETS]: '' }),
     ...queueSketch.shape,
   })
   .transform(
-    ({ health, targetGroupArns, sidecars, environment, memoryMiB, gpuMemoryMiB, maxTasks, leaseMs, ...workload }) => ({
+    ({
+      health,
+      balancerHealthPort,
+      peerPorts,
+      targetGroupArns,
+      sidecars,
+      environment,
+      memoryMiB,
+      gpuMemoryMiB,
+      maxTasks,
+      leaseMs,
+      ...workload
+    }) => ({
       ...workload,
       ...(sidecars.length === 0 ? {} : { sidecarImages: sidecars.map(({ image }) => image) }),
       ...knownBuckets(environment[DATA_BUCKETS]),
       ...(environment.ENGINES_TARGET_GROUP === undefined ? {} : { hasAffinity: true }),
+      ...(environment.ENGINES_URL === undefined ? {} : { isRelay: true }),
+      ...(peerPorts.length > 0 ||
+      [health.port, balancerHealthPort].some((port) => port !== null && port !== workload.port)
+        ? { hasMorePorts: true }
+        : {}),
       hasTargets: targetGroupArns.length > 0,
       healthPath: health.path,
       ...(workload.kind === 'tasks' ? { queue: { memoryMiB, gpuMemoryMiB, maxTasks, leaseMs } } : {}),

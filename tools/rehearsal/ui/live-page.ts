@@ -16,6 +16,7 @@ import type { ClusterView, NodeRow } from '../../client/view/view.js';
 import type { AwsEmulator } from '../../emulator/index.js';
 import { isNoticed, type Look, servingSlots } from '../answers.js';
 import type { Recorder } from '../checks/recorder.js';
+import { PAGES_PORT } from '../node/boot.js';
 import type { Screen, Stats } from '../report/screen.js';
 import type { Player } from '../scenario/player.js';
 import type { Settings } from '../settings.js';
@@ -76,10 +77,12 @@ export class LivePage implements Omit<Screen, 'pin' | 'print'> {
     });
     this.#peek = new Peek(() => {
       const rows = new Map(look()?.nodes.map((row) => [row.node.instanceId, row]));
-      return cloud.instances().flatMap(({ instanceId, insideIp }) => {
+      return cloud.instances().flatMap(({ instanceId, insideIp, localPorts }) => {
         const row = rows.get(instanceId);
         if (row?.node.state !== 'running') return [];
-        return [{ instanceId, address: insideIp, draining: isNoticed(row) }];
+        return [
+          { instanceId, address: `${insideIp}:${localPorts[PAGES_PORT] ?? PAGES_PORT}`, draining: isNoticed(row) },
+        ];
       });
     });
     this.#shown = this.#picture(look(), Date.now(), { requests: new Map() });

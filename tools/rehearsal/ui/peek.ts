@@ -7,8 +7,6 @@ import { isDrainReport } from '../checks/recorder.js';
 
 type SeenBy = NonNullable<NodeCard['seenBy']>;
 
-/** Default port of the agents' pages. */
-const PAGES_PORT = 7947;
 const TIMEOUT_MS = 800;
 const EVERY_MS = 2_000;
 /** Maximum number of nodes per round. In a large cluster, the rounds take turns. */
@@ -17,6 +15,7 @@ const MAX_BYTES = MIB;
 
 export interface Asked {
   readonly instanceId: string;
+  /** The agent's pages are at this host and port. */
   readonly address: string;
   readonly draining: boolean;
 }
@@ -77,7 +76,7 @@ export class Peek {
 /** Null: no response, or an invalid one. */
 async function ask(address: string, path: string): Promise<unknown> {
   try {
-    const answer = await fetch(`http://${address}:${PAGES_PORT}${path}`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+    const answer = await fetch(`http://${address}${path}`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
     const text = await answer.text();
     return answer.ok && text.length <= MAX_BYTES ? JSON.parse(text) : null;
   } catch {
