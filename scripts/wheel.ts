@@ -60,14 +60,11 @@ function writeSources(kind: 'light' | 'full', generated: string, target: string)
     writeFileSync(join(target, path), before.replace(old, text));
   };
   const copy = (from: string, to: string): void => cpSync(join(generated, from), join(target, to));
-  cpSync(join(root, 'python'), target, { recursive: true, filter: (path) => !/(cache|cache__|tests)$/.test(path) });
-  for (const name of ['README.md', 'LICENSE']) copy(name, name);
   const { version, install_requires: requirements } = JSON.parse(read('setup.py').split('"""')[1] ?? '');
   const construct = read('src/synkti/__init__.py');
-  const names = /^__all__ = (\[[^\]]+\])/m.exec(construct)?.[1];
-  if (names === undefined) throw new Error('The module of jsii-pacmak has no list of its names.');
-  edit('synkti/__init__.py', '_CONSTRUCT = []', `_CONSTRUCT = ${names}`);
-  edit('pyproject.toml', 'version = "0"', `version = "${version}"`);
+  const names = /^__all__ = (\[[^\]]+\])/m.exec(construct)?.[1]?.match(/\w+/g);
+  if (names == null) throw new Error('The module of jsii-pacmak has no list of its names.');
+  run('Cannot write the Python project.', 'python3', 'scripts/installer/python_project.py', target, ...names);
   const archive = `synkti@${version}.jsii.tgz`;
   copy(`src/synkti/_jsii/${archive}`, `synkti/${kind === 'full' ? '_jsii' : '_npm'}/${archive}`);
   if (kind === 'light') return;

@@ -6,13 +6,13 @@ cleaned up. This one unpacks the npm package once, and replaces itself with Node
 
 import hashlib
 import os
-import shutil
 import sys
 import tarfile
 import tempfile
 from pathlib import Path
 
 from ._errors import UsageError
+from ._node import find_node
 
 
 def unpack(archive: Path) -> Path:
@@ -36,11 +36,10 @@ def unpack(archive: Path) -> Path:
 
 def node_command(program: str) -> list[str]:
     """Returns the command that runs a file of the package's dist/."""
-    node = shutil.which(os.environ.get("JSII_NODE") or "node")
-    if node is None:
-        raise UsageError(
-            "Node.js is not on the PATH. Like the AWS CDK, Synkti needs it. Install version 20.19 or later."
-        )
+    try:
+        node = find_node()
+    except LookupError as error:
+        raise UsageError(str(error)) from None
     module = Path(__file__).parent
     archive = next(module.glob("_*/*.tgz"), None)
     try:
