@@ -4,9 +4,12 @@
  *
  * A process can exit at any moment, and macOS has no /proc, so the functions that read /proc never throw.
  */
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
+import { startTimeFromPs } from './macos.js';
+
+export const HAS_PROC = existsSync('/proc/self/stat');
 
 /**
  * Sends a signal to a process or to the group that it leads. Returns false if there is none, or permission is denied.
@@ -138,7 +141,7 @@ export function workloadPidFile(stateDir: string, workload: string) {
     record(pid: number): void {
       try {
         mkdirSync(dir, { recursive: true });
-        writeFileSync(path, JSON.stringify({ pid, startedTicks: processStat(pid)?.startedTicks ?? null }));
+        writeFileSync(path, JSON.stringify({ pid, startedTicks: startOf(pid) }));
       } catch {
         // Without the file, the next agent cannot clean up, but that is no reason to keep the workload from running.
       }
@@ -152,12 +155,15 @@ export function workloadPidFile(stateDir: string, workload: string) {
       const recorded = readPidFile(path);
       rmSync(path, { force: true });
       if (recorded === null) return false;
-      const leader = processStat(recorded.pid);
-      const isIdReused = leader !== null && leader.startedTicks !== recorded.startedTicks;
+      const started = startOf(recorded.pid);
+      const isIdReused = started !== null && started !== recorded.startedTicks;
       return !isIdReused && isGroupRunning(recorded.pid) && sendSignal(recorded.pid, 'SIGKILL', true);
     },
   };
 }
+
+const startOf = (pid: number): number | null =>
+  HAS_PROC ? (processStat(pid)?.startedTicks ?? null) : startTimeFromPs(pid);
 
 function readPidFile(path: string): { pid: number; startedTicks: number | null } | null {
   try {

@@ -3,7 +3,7 @@
  * facts to decide which processes get a signal. They come from /proc on Linux, and from `ps` on macOS.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { constants } from 'node:os';
 import { type KnownProgram, knownProgram } from '../../core/stop/known-programs.js';
 import {
   baseName,
@@ -17,7 +17,9 @@ import {
 } from '../../core/stop/process-tree.js';
 import type { LiveProcess } from '../../core/stop/state.js';
 import { MIB } from '../../core/units.js';
+import { caughtSignals } from './macos.js';
 import {
+  HAS_PROC,
   hasExited,
   isInSignalMask,
   processIds,
@@ -42,7 +44,6 @@ interface ProcessEntry {
 }
 
 const SIGVTALRM = 26;
-const HAS_PROC = existsSync('/proc/self/stat');
 /** A program can replace its arguments with a title of any length, so names are cut off. */
 const MAX_NAME_LENGTH = 40;
 
@@ -73,7 +74,7 @@ export function trackProcessTree(root: number, hasProc = HAS_PROC, stopSignal = 
         for (const entry of table) if (entry.parent === pid) members.add(entry);
       }
       knownStartTicks = new Map([...members].map(({ pid, startedTicks }) => [pid, startedTicks]));
-      if (!hasProc) return [...members].map(describeFromPs);
+      if (!hasProc) return describeFromPs([...members], stopSignal);
       const usual = { SIGUSR1, SIGTERM: stopSignal };
       const commands = new Map([...members].map(({ pid }) => [pid, readProcFile(pid, 'cmdline')]));
       const parents = new Map([...members].map(({ pid, parent }) => [pid, parent]));
@@ -174,7 +175,7 @@ function shellHandlers(status: string, { SIGUSR1: notification, SIGTERM: stopSig
 function readTableFromPs(): readonly ProcessEntry[] {
   try {
     const columns = ['pid', 'ppid', 'pgid', 'stat', 'args'].flatMap((name) => ['-o', `${name}=`]);
-    const lines = execFileSync('ps', ['-A', ...columns], { encoding: 'utf8', maxBuffer: 64 * MIB }).split('\n');
+    const lines = execFileSync('ps', ['-A', '-ww', ...columns], { encoding: 'utf8', maxBuffer: 64 * MIB }).split('\n');
     return lines.flatMap((line) => {
       // The default state makes an empty line count as a zombie, so that both are skipped.
       const [pid, parent, group, state = 'Z', ...command] = line.trim().split(/\s+/);
@@ -187,12 +188,25 @@ function readTableFromPs(): readonly ProcessEntry[] {
 }
 
 /**
- * `ps` does not show handlers, so every program except a shell or a passive one such as `tee` is assumed to have them.
+ * `ps` does not show handlers, and asking for them takes time, so that waits until a decision needs them. If they stay
+ * unknown, every program except a shell or a passive one such as `tee` is assumed to have them.
  */
-function describeFromPs({ pid, parent, group, startedTicks, command = [] }: ProcessEntry): LiveProcess {
-  const kind = classify(command);
-  const handles: StopSignal[] = kind.isShell || isPassive(kind.name) ? [] : ['SIGUSR1', 'SIGTERM'];
-  return { pid, parent, group, startedTicks, ...kind, handles };
+function describeFromPs(entries: readonly ProcessEntry[], stopSignal: number): LiveProcess[] {
+  const numbers: SignalNumbers = { SIGUSR1: constants.signals.SIGUSR1, SIGTERM: stopSignal };
+  let masks: ReadonlyMap<number, number> | undefined;
+  return entries.map(({ command = [], ...entry }) => {
+    const kind = classify(command);
+    return {
+      ...entry,
+      ...kind,
+      get handles(): StopSignal[] {
+        if (kind.isShell || isPassive(kind.name)) return [];
+        masks ??= caughtSignals(entries.map(({ pid }) => pid));
+        const mask = masks.get(entry.pid) ?? ~0;
+        return (['SIGUSR1', 'SIGTERM'] as const).filter((name) => ((mask >>> (numbers[name] - 1)) & 1) === 1);
+      },
+    };
+  });
 }
 
 type Kind = Pick<LiveProcess, 'name' | 'isShell' | 'isLauncher' | 'isMpi'> & KnownProgram;

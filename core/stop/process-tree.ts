@@ -50,7 +50,8 @@ export function isLauncher([program = '', first = '', second = '']: readonly str
   if (isMpi([program])) return true;
   const script = first === '-m' ? second : first;
   if (SCRIPT_RUNNER.test(baseName(baseName(program) === 'node' ? first : (program.split(' ')[0] ?? '')))) return true;
-  return LAUNCHER.test(baseName(baseName(program).startsWith('python') ? script : program));
+  // The framework builds for macOS run as `Python`.
+  return LAUNCHER.test(baseName(/^python/i.test(baseName(program)) ? script : program));
 }
 
 /**

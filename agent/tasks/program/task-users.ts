@@ -95,7 +95,7 @@ function isRunningAs(pid: number, user: number): boolean {
 }
 
 /** The second attempt handles read-only folders, such as Go's module cache. */
-const REMOVE_SCRIPT = 'rm -rf -- "$@" 2>/dev/null || { chmod -R u+rwX -- "$@"; rm -rf -- "$@"; }';
+const REMOVE_SCRIPT = 'rm -rf -- "$@" 2>/dev/null || { chmod -R -- u+rwX "$@"; rm -rf -- "$@"; }';
 
 /** Returns a command that deletes files and folders. */
 export const removalCommand = (...paths: readonly string[]): string[] => ['sh', '-c', REMOVE_SCRIPT, 'sh', ...paths];

@@ -1,5 +1,7 @@
-import { describe, expect, it } from 'vitest';
-import { allocateAddresses, loopbackError, PORTS_PER_RUN } from '../../../tools/emulator/address.js';
+import { createServer } from 'node:net';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { AddressBlock, allocateAddresses, PORTS_PER_RUN } from '../../../tools/emulator/address.js';
+import { occupy } from '../../../tools/emulator/loopback.js';
 
 describe('addresses of a run', () => {
   it('gives simultaneous runs different blocks, and reuses released blocks', async () => {
@@ -14,7 +16,7 @@ describe('addresses of a run', () => {
   });
 
   it('never returns an address twice, and reports when all are in use', async () => {
-    const addresses = await allocateAddresses({ blocks: [204] });
+    const addresses = new AddressBlock(204, createServer(), Number.POSITIVE_INFINITY);
     const seen = new Set<string>();
     for (let i = 0; i < 250; i++) seen.add(addresses.nextBalancer());
     expect(seen.size).toBe(250);
@@ -48,10 +50,27 @@ describe('addresses of a run', () => {
     await Promise.all([one.release(), other.release()]);
   });
 
-  it('explains the fix when the system lacks an address', () => {
-    const error = loopbackError('127.65.255.254', 'EADDRNOTAVAIL');
-    expect(error.code).toBe('NO_LOOPBACK_BLOCK');
-    expect(error.message).toMatch(/sudo ifconfig lo0 alias 127\.65\.255\.254$/);
-    expect(loopbackError('127.65.255.254', 'EACCES').message).toMatch(/127\.65\.255\.254.*EACCES/);
+  const running = (privateIp: string | null) => ({ record: { state: 'running', privateIp: privateIp ?? '' } });
+
+  it('reuses an alias only after its node has terminated', () => {
+    const addresses = new AddressBlock(64, createServer(), 2);
+    const first = addresses.allocate(0, [], []);
+    const second = addresses.allocate(5, [], [running(first)]);
+    expect([first, second, addresses.nextBalancer()]).toEqual(['127.64.1.10', '127.64.1.11', '127.64.1.2']);
+    expect(addresses.allocate(0, [], [running(first), running(second)])).toBeNull();
+    expect(addresses.allocate(0, [], [running(first)])).toBe(second);
+  });
+
+  it('avoids the ports of other programs and nodes on the shared address', async () => {
+    const own = await allocateAddresses();
+    onTestFinished(() => own.release());
+    const addresses = new AddressBlock(own.block, createServer(), 0);
+    const eni = addresses.allocate(0, [80], []) ?? '';
+    const taken = addresses.portsOf(eni).get(80) ?? 0;
+    const other = await occupy(addresses.insideOf(eni), taken);
+    await addresses.secure(eni).finally(() => other.close());
+    expect(addresses.portsOf(eni).get(80)).toBeGreaterThan(taken);
+    const greedy = addresses.allocate(0, [...Array(PORTS_PER_RUN).keys()], [running(eni)]) ?? '';
+    await expect(addresses.secure(greedy)).rejects.toThrow(/200 ports .* are in use. Start fewer nodes/);
   });
 });

@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { LogFile } from './log-file.js';
-import { findProcesses, killAll, type ProcessUsage, signal, usageOf } from './processes.js';
+import { findProcesses, HAS_PROC, hiddenProcesses, killAll, type ProcessUsage, signal, usageOf } from './processes.js';
 import { afterExit, type ProcessEnd, type RestartDecision, type RestartPolicy } from './restart.js';
 import { runShell, type ShellResult, type SystemRequest } from './shell.js';
 
@@ -150,7 +150,7 @@ export class Machine {
    */
   async usage(): Promise<ProcessUsage> {
     if (this.#power === 'off') return { processes: 0, rssBytes: 0, pssBytes: 0, cpuMs: this.#cpuOfEndedMs };
-    const usage = await usageOf(await findProcesses(this.#options.mark, this.#roots()));
+    const usage = await usageOf(HAS_PROC ? await findProcesses(this.#options.mark, this.#roots()) : []);
     return { ...usage, cpuMs: usage.cpuMs + this.#cpuOfEndedMs };
   }
 
@@ -236,7 +236,9 @@ export class Machine {
 
   /** The process group is killed in the same turn of the event loop. The last measurement must not delay this. */
   async #measureAndKill(roots: readonly number[]): Promise<number> {
+    const hidden = hiddenProcesses(this.#options.mark, roots);
     for (const pid of roots) signal(-pid, 'SIGKILL');
+    for (const pid of hidden) signal(pid, 'SIGKILL');
     return (await usageOf(roots)).cpuMs;
   }
 }

@@ -1,5 +1,6 @@
-import { readFileSync } from 'node:fs';
-import { readdir, readFile } from 'node:fs/promises';
+import { spawnSync } from 'node:child_process';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 
 /**
  * Environment variable of every process of a node: `<runId>/<instance id>`. The emulator uses it to find and stop
@@ -20,27 +21,39 @@ export interface ProcessUsage {
 
 /** USER_HZ, the unit of /proc/<pid>/stat: 100 on every Linux that Node.js supports. */
 const TICKS_PER_SECOND = 100;
+export const HAS_PROC = existsSync('/proc/self/stat');
+
+interface ProcessEntry {
+  readonly pid: number;
+  readonly parent: number;
+  readonly isMarked: boolean;
+}
 
 /**
- * Finds the processes of a machine in /proc by an environment variable, which child processes inherit. This includes
+ * Finds the processes of a machine by an environment variable, which child processes inherit. This includes
  * orphans and processes in other process groups. Also finds the descendants of these processes. A working directory is
  * not reliable, because the user's own shell may use the same one. `mark` is `NAME=value`.
  *
- * Returns the process IDs without this process. Systems without /proc return only `roots`.
+ * Returns the process IDs without this process.
  */
 export async function findProcesses(mark: string, roots: readonly number[] = []): Promise<number[]> {
-  const pids = await allPids();
-  if (pids === null) return [...roots];
-  const found = new Set<number>(roots.filter((pid) => pids.includes(pid)));
-  const parents = new Map<number, number>();
-  for (const pid of pids) {
-    const parent = parentOf(pid);
-    if (parent !== null) parents.set(pid, parent);
-    if (isMarked(pid, mark)) found.add(pid);
-  }
+  return search(mark, roots);
+}
+
+/**
+ * Call it before `roots` are killed. It returns their descendants if a later search could miss some, because macOS hides
+ * the environment of its own programs, such as /bin/sh (`sysctl_procargsx` in XNU).
+ */
+export const hiddenProcesses = (mark: string, roots: readonly number[]): number[] =>
+  HAS_PROC ? [] : search(mark, roots);
+
+function search(mark: string, roots: readonly number[]): number[] {
+  const table = HAS_PROC ? tableFromProc(mark) : tableFromPs(mark);
+  if (table.length === 0) return [...roots];
+  const found = new Set(table.filter(({ pid, isMarked }) => isMarked || roots.includes(pid)).map(({ pid }) => pid));
   for (let grown = true; grown; ) {
     grown = false;
-    for (const [pid, parent] of parents) {
+    for (const { pid, parent } of table) {
       if (!found.has(pid) && found.has(parent)) {
         found.add(pid);
         grown = true;
@@ -56,7 +69,7 @@ export async function killAll(mark: string, roots: readonly number[] = [], round
   let left: number[] = [];
   for (let round = 0; round < rounds; round++) {
     left = await findProcesses(mark, round === 0 ? roots : []);
-    if (!left.some(isAlive)) return [];
+    if (HAS_PROC ? !left.some(isAlive) : left.length === 0) return [];
     for (const pid of left) signal(pid, 'SIGKILL');
     await new Promise((resolve) => setTimeout(resolve, Math.min(50, 2 * (round + 1))));
   }
@@ -96,21 +109,24 @@ async function usageOfOne(pid: number): Promise<Omit<ProcessUsage, 'processes'> 
   return { rssBytes: kib('Rss') * 1024, pssBytes: kib('Pss') * 1024, cpuMs: (ticks * 1000) / TICKS_PER_SECOND };
 }
 
-async function allPids(): Promise<number[] | null> {
-  try {
-    return (await readdir('/proc')).filter((name) => /^\d+$/.test(name)).map(Number);
-  } catch {
-    return null;
-  }
-}
+const tableFromProc = (mark: string): ProcessEntry[] =>
+  readdirSync('/proc')
+    .filter((name) => /^\d+$/.test(name))
+    .map((pid) => ({
+      pid: Number(pid),
+      parent: Number(statFields(read(`/proc/${pid}/stat`))?.[1]),
+      isMarked: read(`/proc/${pid}/environ`)?.split('\0').includes(mark) ?? false,
+    }));
 
-function isMarked(pid: number, mark: string): boolean {
-  return read(`/proc/${pid}/environ`)?.split('\0').includes(mark) ?? false;
-}
-
-function parentOf(pid: number): number | null {
-  const parent = Number(statFields(read(`/proc/${pid}/stat`))?.[1]);
-  return Number.isInteger(parent) ? parent : null;
+/** Leaves out zombies. On macOS, `-E` appends the environment to the command, and `-ww` prints all of it (ps(1)). */
+function tableFromPs(mark: string): ProcessEntry[] {
+  const columns = ['pid', 'ppid', 'stat', 'args'].flatMap((name) => ['-o', `${name}=`]);
+  const { stdout } = spawnSync('ps', ['-A', '-E', '-ww', ...columns], { encoding: 'utf8', maxBuffer: 2 ** 28 });
+  return [...(stdout ?? '').matchAll(/^ *(\d+) +(\d+) +[^Z ](.*)$/gm)].map(([, pid, parent, rest]) => ({
+    pid: Number(pid),
+    parent: Number(parent),
+    isMarked: `${rest} `.includes(` ${mark} `),
+  }));
 }
 
 /** A zombie process has exited, but its parent has not collected its status yet. */

@@ -1,4 +1,4 @@
-import { mkdir, mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, realpath, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 
@@ -13,9 +13,11 @@ export interface RunDir {
   remove(): Promise<void>;
 }
 
-/** Creates a new directory in `base` (default: the system's temporary directory). */
-export async function createRunDir(base = tmpdir()): Promise<RunDir> {
-  await mkdir(base, { recursive: true });
+/** Creates a new directory in `given` (default: the system's temporary directory). */
+export async function createRunDir(given?: string): Promise<RunDir> {
+  await mkdir(given ?? tmpdir(), { recursive: true });
+  // On macOS, /var and /tmp are links, and the paths that programs get must match their working directory.
+  const base = given ?? (await realpath(tmpdir()));
   const path = await mkdtemp(join(resolve(base), 'aws-emulator-'));
   const runId = `${basename(path)}-${process.pid}`;
   await writeFile(join(path, RUN_MARKER), `${runId}\n`);

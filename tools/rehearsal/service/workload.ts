@@ -143,7 +143,7 @@ export async function checkPortFree(port: number): Promise<void> {
     }
     if (code === 'EACCES')
       throw new UserError(`Cannot listen on --port ${port} because ports below 1024 require root. Use --port 8080.`);
-    // If the system lacks some loopback addresses, the start of the emulator reports it.
+    // If the system lacks some loopback addresses, node/addresses.ts reports it.
     if (code !== 'EADDRNOTAVAIL') throw new UserError(`Cannot use --port ${port}: ${messageOf(error)}`);
   }
 }

@@ -15,7 +15,9 @@ while [ $# -gt 0 ]; do
   shift
 done
 size=$(wc -c < agent.log) || exit 1
+# On macOS, wc pads its number, and head rejects a count of 0.
+size=$((size))
 case "$after" in ''|*[!0-9]*) after=0 ;; esac
 if [ "$after" -gt "$size" ]; then after=0; fi
-tail -c "+$((after + 1))" agent.log | head -c "$((size - after))" | if [ -n "$lines" ]; then tail -n "$lines"; else cat; fi
+[ "$after" -eq "$size" ] || tail -c "+$((after + 1))" agent.log | head -c "$((size - after))" | if [ -n "$lines" ]; then tail -n "$lines"; else cat; fi
 if [ -n "$cursor" ]; then echo "-- cursor: $size"; fi

@@ -2,8 +2,8 @@
 # Cleans up after a run of the emulator that was killed. ../reaper.ts starts this script and writes to its input.
 #
 # If the input ends without the word "done", the script kills every process with the run's marker in its environment.
-# Without /proc, it kills the recorded process groups instead. It also removes the run's containers and networks, its
-# directory if the run created it, and one file outside of that directory.
+# Without /proc, it also kills their descendants and the recorded process groups: see ../processes.ts.
+# It removes the run's containers and networks, its directory if the run created it, and one file outside of that directory.
 #
 # $1: the run's directory
 # $2: the run's ID
@@ -23,6 +23,12 @@ while read -r word arg; do
 done
 # First, because another run can create the file again.
 if [ -n "$file" ]; then rm -f "$file"; fi
+marked_by_ps() {
+  ps -A -E -ww -o pid= -o ppid= -o args= | awk '
+    { parent[$1] = $2 }
+    index($0, " " ENVIRON["EMULATOR_REAPER_MARK"]) { marked[$1] = 1 }
+    END { for (pid in parent) for (at = pid; at + 0 > 1 && (at in parent); at = parent[at]) if (at in marked) { print pid; break } }'
+}
 round=0
 empty=0
 while [ "$round" -lt 50 ]; do
@@ -35,6 +41,7 @@ while [ "$round" -lt 50 ]; do
       if [ "$pid" != "$$" ] && kill -9 "$pid" 2>/dev/null; then found=yes; fi
     done
   else
+    for pid in $(marked_by_ps); do kill -9 "$pid" 2>/dev/null && found=yes; done
     for group in $groups; do kill -9 "-$group" 2>/dev/null && found=yes; done
   fi
   # Twice, since a process that is just being started shows no environment yet.
