@@ -1,14 +1,19 @@
 /** Recognizes a node that cannot start on this machine, so that a rehearsal does not wait for it. */
 import type { EmulatorEvent } from '../../emulator/index.js';
+import { servingSlots } from '../answers.js';
 import type { Session } from '../report/session.js';
 import { lastLogLines } from '../service/service-log.js';
 
 /** Returns a signal whose reason is an error with the logs. */
-export function watchStarts({ listeners, cloud, settings }: Session): AbortSignal {
+export function watchStarts({ listeners, cloud, settings, look, display }: Session): AbortSignal {
   const failed = new AbortController();
   listeners.push((event) => {
     const problem = failed.signal.aborted ? null : failedStartIn(event);
     if (problem === null) return;
+    // If other agents run, the machine is not the cause, and the checks judge how the cluster recovers.
+    if (event.type === 'machine' && servingSlots(look()) > 0) return;
+    // A rehearsal that is kept ends only with Ctrl-C.
+    if (settings.keep) display.note(problem);
     const logs = event.type === 'machine' ? lastLogLines(cloud, settings.workload.name) : [];
     failed.abort(new Error([problem, ...logs].join('\n')));
   });
