@@ -10,6 +10,7 @@ import runpy
 import shutil
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from python_project import ROOT
@@ -47,9 +48,11 @@ def build_package(work: Path) -> Path:
     """Returns the packed file, which is in the new folder `work`."""
     copy_sources(work)
     install_tools(work)
-    run(work, "npm run --silent build")
-    for project in ["tsconfig.build.json", "tsconfig.jsii.json"]:
-        run(work, f"node_modules/.bin/tsc --project {project} --noCheck")
+    with ThreadPoolExecutor() as threads:
+        bundled = threads.submit(run, work, "npm run --silent build")
+        for project in ["tsconfig.build.json", "tsconfig.jsii.json"]:
+            run(work, f"node_modules/.bin/tsc --project {project} --noCheck")
+        bundled.result()
     run(work, "npm pack --ignore-scripts --loglevel=error --pack-destination .")
     return next(work.glob("*.tgz"))
 
