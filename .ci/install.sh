@@ -15,11 +15,11 @@ fetch_history() {
 }
 
 install_debian_packages() {
-  local programs=(chromium aws dockerd iptables busybox python3 pip dumb-init mkfs.xfs xz)
+  local programs=(chromium aws dockerd iptables busybox python3 pip dumb-init mkfs.xfs xz ip)
   if [ "$(command -v "${programs[@]}" | wc -l)" -lt "${#programs[@]}" ]; then
     apt-get update -q
     DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends \
-      chromium awscli docker.io iptables busybox-static python3-pip python3-venv dumb-init xfsprogs xz-utils
+      chromium awscli docker.io iptables busybox-static python3-pip python3-venv dumb-init xfsprogs xz-utils iproute2
   fi
   for program in "${programs[@]}"; do command -v "$program"; done
 }

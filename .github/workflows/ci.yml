@@ -45,3 +45,24 @@ jobs:
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v2
       - run: .ci/release ${{ matrix.part }}
+  # What a new user does on a Mac. The scripts in .ci need Debian.
+  macos:
+    # It has not run yet. Remove this line, and the README's warning, once it passes.
+    continue-on-error: true
+    runs-on: macos-latest
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.12"
+      - run: npm ci
+      - run: pip install .
+      - run: npx tsx test/integ/journeys/one-address.ts
+      - if: ${{ !cancelled() }}
+        run: npm test
