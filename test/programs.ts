@@ -3,10 +3,13 @@ import { spawnSync } from 'node:child_process';
 import { accessSync, constants, existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, join } from 'node:path';
+import { hasAllAddresses } from '../tools/emulator/loopback.js';
 
 /** Tags for Vitest: `npm run test:long -- --tags-filter browser` runs the tests that need a browser. */
 export const PROGRAM_TAGS = [
   { name: 'browser', description: 'Chromium is not on PATH. Install it, or set CHROME_BIN to the path of a browser.' },
+  { name: 'addresses', description: 'These tests need all loopback addresses of 127.0.0.0/8, which only Linux has.' },
+  { name: 'linux', description: 'These tests need Linux.' },
   { name: 'aws-cli', description: 'The AWS CLI is not on PATH. Install it (Debian: awscli).' },
   {
     name: 'docker',
@@ -37,6 +40,10 @@ export const PROGRAM_TAGS = [
   },
 ];
 
+/** These are the options of a test that needs more loopback addresses than 127.0.0.1. */
+export const WITH_ADDRESSES = { tags: ['addresses'], skip: !(await hasAllAddresses()) };
+export const ON_LINUX = { tags: ['linux'], skip: process.platform !== 'linux' };
+
 /** The path of a browser, or null. */
 export const BROWSER =
   process.env.CHROME_BIN ?? findProgram('chromium', 'chromium-browser', 'google-chrome', 'google-chrome-stable');
@@ -60,6 +67,8 @@ export const LLAMA =
 
 /** What this machine has for each tag. A test with such a tag can still be skipped, for example because it is slow. */
 const FOUND: Readonly<Record<string, unknown>> = {
+  addresses: WITH_ADDRESSES.skip ? null : true,
+  linux: ON_LINUX.skip ? null : true,
   browser: BROWSER,
   'aws-cli': AWS_CLI,
   'compared-programs': COMPARED_PROGRAMS,

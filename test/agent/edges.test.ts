@@ -27,6 +27,7 @@ describe('configuration', () => {
       value: {
         bindAddress: '0.0.0.0',
         localPorts: new Map(),
+        tunnel: null,
         stateDir: '/var/lib/synkti',
         http: { host: '127.0.0.1', port: 7947 },
         keepInstance: false,

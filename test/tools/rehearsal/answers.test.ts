@@ -36,6 +36,7 @@ function instance(slot: number, { generation = 1, ...change }: Change = {}): Ins
     tags,
     interruption: null,
     rebalanceNoticeMs: null,
+    localPorts: {},
     cut: false,
     pid: 7,
     ...change,

@@ -6,6 +6,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { Snapshots } from '../../../../agent/tasks/checkpoint/snapshot.js';
 import { CLOCK_TICK_MS } from '../../../../agent/tasks/checkpoint/staging.js';
 import { Baseline } from '../../../../agent/tasks/files/baseline.js';
+import { ON_LINUX } from '../../../programs.js';
 import { type Bucket, contents, openBucket, openPlace, type Place, restored } from '../world.js';
 
 let bucket: Bucket;
@@ -39,7 +40,7 @@ async function save(seq = 1): Promise<Record<string, string> | string> {
   return files;
 }
 
-describe.skipIf(process.platform !== 'linux')('a checkpoint', () => {
+describe('a checkpoint', ON_LINUX, () => {
   it.for(['log', 'step-2/log'])('leaves out %s, which the task has created after the marker', async (path) => {
     place.write('model', '1');
     await markAndReplace(path, 'new');

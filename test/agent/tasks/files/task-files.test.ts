@@ -16,6 +16,7 @@ import { readRegularFile } from '../../../../agent/tasks/files/open-folder.js';
 import { readFacts, writeFacts } from '../../../../agent/tasks/suspend/images.js';
 import { findChangedFile, stampFiles } from '../../../../agent/tasks/suspend/inspect.js';
 import { type ImageFacts, writeImageFacts } from '../../../../core/tasks/suspend/facts.js';
+import { ON_LINUX } from '../../../programs.js';
 import { newRoot } from '../world.js';
 
 const TASK_USER = 70_301;
@@ -68,7 +69,7 @@ describe('the facts of an image', () => {
   });
 });
 
-describe.skipIf(process.platform !== 'linux')('a path that a task names', () => {
+describe('a path that a task names', ON_LINUX, () => {
   it.each([
     ['/open/file', 'text'],
     ['/open/private', 'refused'],

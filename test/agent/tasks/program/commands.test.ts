@@ -6,6 +6,7 @@ import { readTail } from '../../../../agent/drivers/log-file.js';
 import { processStat, readProcFile } from '../../../../agent/drivers/process-group.js';
 import type { Commands } from '../../../../agent/tasks/program/commands.js';
 import { startProcess } from '../../../../agent/tasks/program/program.js';
+import { ON_LINUX } from '../../../programs.js';
 import { eventually } from '../../wait.js';
 import { newRoot } from '../world.js';
 
@@ -42,7 +43,7 @@ async function startTask() {
   return { program, commands, pid, start };
 }
 
-describe.skipIf(process.platform !== 'linux')('a command', () => {
+describe('a command', ON_LINUX, () => {
   it('has the GPUs of the task, but not its pauses, and lowers its score for a lack of memory', async () => {
     const { program, commands, pid, start } = await startTask();
     const score = (): number => Number(readProcFile(pid, 'oom_score_adj'));

@@ -9,6 +9,7 @@ import { MemoryWatch, type SharedMemory } from '../../../../agent/tasks/program/
 import { startProcess } from '../../../../agent/tasks/program/program.js';
 import { type MemoryUse, outOfMemoryScore } from '../../../../core/tasks/memory-scores.js';
 import { MIB } from '../../../../core/units.js';
+import { ON_LINUX } from '../../../programs.js';
 import { eventually } from '../../wait.js';
 import { newRoot } from '../world.js';
 
@@ -99,7 +100,7 @@ it('counts neither a setup nor a program that has ended among the tasks that sha
   expect(machine.uses.size).toBe(0);
 });
 
-describe.skipIf(process.platform !== 'linux')('the score in /proc', () => {
+describe('the score in /proc', ON_LINUX, () => {
   const scoreOf = (pid: number | string): number => Number(readFileSync(`/proc/${pid}/oom_score_adj`, 'latin1'));
 
   it.each(process.getuid?.() === 0 ? [null, 70_302] : [null])(

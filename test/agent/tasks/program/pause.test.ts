@@ -4,6 +4,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { processStat, sendSignal } from '../../../../agent/drivers/process-group.js';
 import { processGroupTarget } from '../../../../agent/drivers/program-signals.js';
 import { withPauses } from '../../../../agent/tasks/program/pause.js';
+import { ON_LINUX } from '../../../programs.js';
 
 /** Starts a shell with a child, and returns the IDs of both. */
 async function startTask(): Promise<[number, number]> {
@@ -13,7 +14,7 @@ async function startTask(): Promise<[number, number]> {
 }
 const areStopped = (pids: readonly number[]): boolean[] => pids.map((pid) => processStat(pid)?.state === 'T');
 
-describe.skipIf(process.platform !== 'linux')('a pause', () => {
+describe('a pause', ON_LINUX, () => {
   it('stops all processes, holds other signals back, and leaves stopped what was stopped for a drain', async () => {
     const pids = await startTask();
     const { target, writers } = withPauses(processGroupTarget(pids[0]));

@@ -6,6 +6,7 @@ import { handlesSignal, sendSignal } from '../../../../agent/drivers/process-gro
 import { trackProcessTree } from '../../../../agent/drivers/process-tree.js';
 import { startProcess } from '../../../../agent/tasks/program/program.js';
 import { LONG } from '../../../campaign.js';
+import { ON_LINUX } from '../../../programs.js';
 import { eventually } from '../../wait.js';
 import { newRoot } from '../world.js';
 import { expectSave, installSaver, SHELL_CASES, type Started } from './shell-cases.js';
@@ -32,7 +33,7 @@ async function start(shell: string, script: string): Promise<Started & { readonl
   return { ...one, cwd };
 }
 
-describe.skipIf(process.platform !== 'linux')('a program below shells', () => {
+describe('a program below shells', ON_LINUX, () => {
   for (const shell of LONG ? ['sh', 'bash'] : ['sh']) {
     it.each(SHELL_CASES)(`saves below ${shell} with $name`, async (one) =>
       expectSave(await start(shell, one.script), one),

@@ -14,6 +14,7 @@ import { CreateSecretCommand, GetSecretValueCommand, SecretsManagerClient } from
 import { GetParameterCommand, PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type AwsEmulator, type EmulatorEvent, startEmulator } from '../../../../tools/emulator/emulator.js';
+import { WITH_ADDRESSES } from '../../../programs.js';
 import { eventually } from '../eventually.js';
 import { unneeded } from './needed.js';
 
@@ -126,7 +127,7 @@ afterAll(async () => {
   await cloud.stop();
 });
 
-describe('permission for the node itself only', () => {
+describe('permission for the node itself only', WITH_ADDRESSES, () => {
   const state = (id: string | undefined, key = 'synkti:state') =>
     node.ec2.send(new CreateTagsCommand({ Resources: [id ?? ''], Tags: [{ Key: key, Value: 'serving' }] }));
 
@@ -152,7 +153,7 @@ describe('permission for the node itself only', () => {
   });
 });
 
-describe('a launch', () => {
+describe('a launch', WITH_ADDRESSES, () => {
   const made = ['fleet', 'instance', 'volume', 'network-interface'].map((kind) => `${ARN}:${kind}/*`);
   const tagged = { 'aws:RequestTag/synkti:cluster': 'web' };
   const launchInto = allow(['ec2:CreateFleet', 'ec2:RunInstances'], made, { StringEquals: tagged });
@@ -204,7 +205,7 @@ describe('a launch', () => {
   });
 });
 
-test('a policy can limit metrics to a namespace', async () => {
+test('a policy can limit metrics to a namespace', WITH_ADDRESSES, async () => {
   const put = (Namespace: string) =>
     node.cloudwatch.send(new PutMetricDataCommand({ Namespace, MetricData: [{ MetricName: 'A', Value: 1 }] }));
   grant({ ...allow('cloudwatch:PutMetricData', '*'), Condition: { StringEquals: { 'cloudwatch:namespace': 'Own' } } });
@@ -212,7 +213,7 @@ test('a policy can limit metrics to a namespace', async () => {
   await expect(put('Other')).rejects.toThrow('is not authorized');
 });
 
-test('CloudWatch uses monitoring in signatures and cloudwatch in policies', async () => {
+test('CloudWatch uses monitoring in signatures and cloudwatch in policies', WITH_ADDRESSES, async () => {
   const Metric = { Namespace: 'AWS/ApplicationELB', MetricName: 'RequestCount', Dimensions: [] };
   const getMetrics = () =>
     node.cloudwatch.send(
@@ -231,7 +232,7 @@ test('CloudWatch uses monitoring in signatures and cloudwatch in policies', asyn
   expect((await getMetrics()).MetricDataResults).toMatchObject([{ Id: 'a', Values: [], StatusCode: 'Complete' }]);
 });
 
-test('S3 evaluates prefixes, missing objects, and lists', async () => {
+test('S3 evaluates prefixes, missing objects, and lists', WITH_ADDRESSES, async () => {
   cloud.s3.createBucket('bucket');
   const read = (Key: string) => node.s3.send(new GetObjectCommand({ Bucket: 'bucket', Key }));
   const put = (Key: string) => node.s3.send(new PutObjectCommand({ Bucket: 'bucket', Key, Body: 'x' }));
@@ -270,7 +271,7 @@ test('S3 evaluates prefixes, missing objects, and lists', async () => {
   await expect(list('slots/1')).rejects.toMatchObject(denied('AccessDenied'));
 });
 
-test('parameters and secrets are matched by name', async () => {
+test('parameters and secrets are matched by name', WITH_ADDRESSES, async () => {
   await admin.ssm.send(new PutParameterCommand({ Name: '/synkti/web/spec', Value: '{}', Type: 'String' }));
   await admin.ssm.send(new PutParameterCommand({ Name: '/synkti/api/spec', Value: '{}', Type: 'String' }));
   const secret = await admin.secrets.send(new CreateSecretCommand({ Name: 'gossip', SecretString: 'k' }));
@@ -289,7 +290,7 @@ test('parameters and secrets are matched by name', async () => {
   );
 });
 
-test('a role can delete several values of one tag', async () => {
+test('a role can delete several values of one tag', WITH_ADDRESSES, async () => {
   const Resources = ids.slice(0, 1);
   const Tags = ['1', '2'].map((Value) => ({ Key: 'state', Value }));
   grant(allow(['ec2:CreateTags', 'ec2:DeleteTags', 'ec2:DescribeTags'], '*'));
@@ -299,7 +300,7 @@ test('a role can delete several values of one tag', async () => {
   expect(left.Tags).toEqual([]);
 });
 
-test('finds unnecessary statements, also of a deleted role', async () => {
+test('finds unnecessary statements, also of a deleted role', WITH_ADDRESSES, async () => {
   cloud.iam.createRole('other');
   const { iam } = cloud;
   const Statement = [
@@ -323,7 +324,7 @@ test('finds unnecessary statements, also of a deleted role', async () => {
   ]);
 });
 
-test('reports used and unused permissions', async () => {
+test('reports used and unused permissions', WITH_ADDRESSES, async () => {
   grant(allow(['ec2:Describe*', 'ec2:RunInstances'], '*'));
   await node.ec2.send(new DescribeInstancesCommand({}));
   const [role] = cloud.iam.permissionLog.report(cloud.iam);

@@ -7,6 +7,7 @@ import { type AddressBlock, allocateAddresses } from '../../../../tools/emulator
 import { faultOptions, type NetworkFaults } from '../../../../tools/emulator/faults/options.js';
 import { deliveries } from '../../../../tools/emulator/network/datagrams.js';
 import { Network } from '../../../../tools/emulator/network/network.js';
+import { WITH_ADDRESSES } from '../../../programs.js';
 import { eventually } from '../eventually.js';
 
 const PORT = 7946;
@@ -82,7 +83,7 @@ const sendUntil = (from: Node, to: Node, text: string) =>
     return to.received.some((one) => one.text === text);
   });
 
-describe('datagrams', () => {
+describe('datagrams', WITH_ADDRESSES, () => {
   it("come from the sender's ENI, so that the receiver can reply", async () => {
     const rig = await newRig();
     const [a, b] = [await rig.add('i-a'), await rig.add('i-b')];
@@ -156,7 +157,7 @@ describe('datagrams', () => {
   );
 });
 
-describe('connections', () => {
+describe('connections', WITH_ADDRESSES, () => {
   const dial = (from: Node, to: Node) => {
     const socket = connect({ host: to.eni, port: PORT, localAddress: from.inside });
     socket.on('error', () => {});

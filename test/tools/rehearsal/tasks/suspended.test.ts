@@ -6,6 +6,7 @@ import { criuProblemIn, readSuspend } from '../../../../tools/rehearsal/tasks/cr
 import { ownTaskFindings } from '../../../../tools/rehearsal/tasks/own/checks.js';
 import { ownExecutionsJson, ownTasksText } from '../../../../tools/rehearsal/tasks/own/report.js';
 import { SPEC } from '../../../core/tasks/worker/samples.js';
+import { ON_LINUX } from '../../../programs.js';
 import { type Changes, event, factsWith, NOTICE_AT_MS } from './own-facts.js';
 
 const DUMPED = event(12_000, 1, 'task-dumped', { last: true, dumpMs: 1_900 });
@@ -79,7 +80,7 @@ describe('--criu', () => {
     expect(() => readSuspend({ criu: 'criu' }, tasks, true)).toThrow('Cannot use --criu with a stack');
   });
 
-  it.skipIf(process.platform !== 'linux')('needs root and a bundle', () => {
+  it('needs root and a bundle', ON_LINUX, () => {
     const criu = mkdtempSync(join(tmpdir(), 'synkti-criu-'));
     onTestFinished(() => rmSync(criu, { recursive: true }));
     asUser(1_000);
