@@ -18,7 +18,7 @@ const REFRESH_MS = 500;
  */
 export function listeningAddress(privateIp: string, bindAddress: string): string {
   // All nodes share this address if the system has no others.
-  if (bindAddress === '127.0.0.1') return bindAddress;
+  if (bindAddress === '127.0.0.1' && privateIp.startsWith('127.')) return bindAddress;
   const loopbackPrefix = /^127\.\d+\./;
   const bindPrefix = loopbackPrefix.exec(bindAddress)?.[0];
   return bindPrefix === undefined ? privateIp : privateIp.replace(loopbackPrefix, bindPrefix);

@@ -47,4 +47,5 @@ it('uses private addresses on AWS, and the addresses that nodes bind in a rehear
   expect(listeningAddress('10.0.1.7', '0.0.0.0')).toBe('10.0.1.7');
   expect(listeningAddress('10.0.1.7', '127.0.0.1')).toBe('10.0.1.7');
   expect(listeningAddress('127.64.2.11', '127.65.1.10')).toBe('127.65.2.11');
+  expect(listeningAddress('127.66.2.11', '127.0.0.1')).toBe('127.0.0.1');
 });
