@@ -20,5 +20,5 @@ await journey(async (user) => {
     user.environment.SYNKTI_CLUSTER = 'default';
     followAwsPart(user);
   });
-  user.shell('mkdir app && cd app && synkti init tasks && npx --no-install cdk synth --quiet');
+  user.shell('mkdir app && cd app && synkti init tasks');
 });
