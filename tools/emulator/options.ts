@@ -1,4 +1,5 @@
 import type { AwsBehavior } from '../../aws/behavior.js';
+import type { Tunnel } from '../../core/loopback.js';
 import { messageOf } from '../../core/text/error-message.js';
 import type { TemplateHooks } from './cloudformation/hooks.js';
 import type { PoolOptions, ZoneOptions } from './ec2/model/types.js';
@@ -7,12 +8,13 @@ import { type FaultInput, faultOptions } from './faults/options.js';
 import type { RoleCredentials } from './imds/credentials.js';
 import type { ContainerEngine } from './machines/containers.js';
 import type { EmulatorEvent } from './run.js';
-import type { DurableObjects } from './s3/journal.js';
 
 export interface EmulatorOptions {
   readonly seed: number | string;
   /** Port of the AWS endpoint on 127.0.0.1. Default 0: any free port. */
   readonly port?: number;
+  /** On macOS, use the addresses of `aliasCommand` for this many nodes if they are free. Default: nodes share 127.0.0.1. */
+  readonly aliases?: number;
   /** Default `us-east-1`. */
   readonly region?: string;
   readonly zones: readonly ZoneOptions[];
@@ -31,8 +33,6 @@ export interface EmulatorOptions {
   readonly runDir?: string;
   /** Keep the run's directory, with the nodes' logs, after the emulator stops. Default false. */
   readonly keepFiles?: boolean;
-  /** Objects of S3 that the next emulator has too. Default: none. */
-  readonly durable?: DurableObjects;
   readonly faults?: FaultInput;
   /** Behavior that AWS does not document. Default: the first value of each setting. */
   readonly behavior?: Partial<AwsBehavior>;
@@ -62,14 +62,14 @@ export interface MachineOptions {
    * addresses. Load balancers use the local ports. Default: none.
    */
   readonly ports?: readonly number[];
+  /** The main process listens on these ports. They get local ports only if machines share their address. Default: none. */
+  readonly mainPorts?: readonly number[];
   /** These services are also reachable at the private IP of their machine, under their own port. Default: none. */
   readonly privatePorts?: readonly number[];
   /** Name of the systemd unit that SSM commands find on the machine. Default `main`. */
   readonly unit?: string;
   /** Containers with this label end with their machine. Default: machines start no containers. */
   readonly containers?: ContainerEngine | undefined;
-  /** True if the metadata service gives nobody the credentials of the instance's role. Default false. */
-  readonly hidesRole?: boolean;
   /** Exit codes of the main process after which the machine powers off. Default: none. */
   readonly powerOffExitCodes?: readonly number[];
   /** Returns the programs of a booting instance, instead of `command`. A failure terminates the instance. */
@@ -81,6 +81,8 @@ export interface MachinePlace {
   readonly address: string;
   /** Local ports by the ports of `MachineOptions.ports`. */
   readonly ports: ReadonlyMap<number, number>;
+  /** It reaches other machines through this if they share their address. Otherwise, it is null. */
+  readonly tunnel: Tunnel | null;
   /** Its working directory. */
   readonly directory: string;
   /** `<run>/<instance ID>`, which is unique on this computer. */

@@ -7,7 +7,9 @@ import { taskValues, valuesText } from '../../../core/tasks/queue/arrays/each.js
 import { memberId } from '../../../core/tasks/queue/arrays/member-id.js';
 import type { Lease } from '../../../core/tasks/queue/task.js';
 import { wrap } from '../../../core/text/format.js';
+import { pathWith } from '../../client/local/machine.js';
 import { callersPython } from '../../client/local/python.js';
+import { userVariables } from '../../client/local/settings.js';
 import { diagnose } from '../../client/run/diagnosis/diagnose.js';
 import type { RunPlan } from '../../client/run/plan.js';
 import { pythonNotes } from '../../client/run/python-version.js';
@@ -19,7 +21,6 @@ import { rehearsedFlags } from '../../rehearsal/command/flags.js';
 import { settingsOfCommand } from '../../rehearsal/command/settings.js';
 import { referenceOf, type Verdict, verdictOf } from '../../rehearsal/command/verdict.js';
 import type { Flags } from '../../rehearsal/flags.js';
-import { networkVariables, pathWith } from '../../rehearsal/local/machine.js';
 import { plainScreen } from '../../rehearsal/report/screen.js';
 import { runSameResult } from '../../rehearsal/same-result/runs.js';
 import { prepareImages } from '../../rehearsal/service/docker.js';
@@ -54,7 +55,7 @@ export async function rehearse(command: readonly string[], given: RehearseFlags)
   const settings = await settingsOfCommand(
     plan.submission,
     given,
-    { folder, variables: networkVariables(process.env) },
+    { folder, variables: userVariables(join(folder, 'settings')) },
     bundles,
   );
   writePlan(plan, 'this machine, as a rehearsal', command);

@@ -3,10 +3,10 @@
 import { statePathOf } from '../../../core/tasks/queue/files/result-layers.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { wallMs } from '../../../core/time.js';
+import { localNode } from '../../client/local/machine.js';
 import type { Submission } from '../../client/tasks/submission.js';
 import type { Bundles } from '../bundles.js';
 import type { Flags } from '../flags.js';
-import { localNode } from '../local/machine.js';
 import type { CommandSettings } from '../same-result/settings.js';
 import { readExclusions } from '../same-result/settings.js';
 import { readSettings, type Settings } from '../settings.js';

@@ -3,11 +3,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { completeCommands } from '../../../../tools/client/cluster/suggestions.js';
-import { connectLocal, openLocal, reasonToRestart } from '../../../../tools/client/local/connect.js';
-import { type Interpreter, localFiles } from '../../../../tools/client/local/place.js';
-import { localNode, pathWith } from '../../../../tools/rehearsal/local/machine.js';
-import { serveLocal } from '../../../../tools/rehearsal/local/server.js';
+import { completeCommands } from '../../../tools/client/cluster/suggestions.js';
+import { connectLocal, openLocal, reasonToRestart } from '../../../tools/client/local/connect.js';
+import { localNode, pathWith } from '../../../tools/client/local/machine.js';
+import { type Interpreter, localFiles } from '../../../tools/client/local/place.js';
+import { serveLocal } from '../../../tools/local/server.js';
 
 function setUp(python: Interpreter | null = null) {
   const home = mkdtempSync(join(tmpdir(), 'synkti-'));
@@ -49,6 +49,21 @@ it('starts one cluster for several commands, also where a killed one has left it
   await (await connectLocal(files))?.stop();
   await first;
   expect(world).toMatchObject({ starts: 1, stops: 1 });
+});
+
+it('refuses to stop if a command or a task has come since the greeting', async () => {
+  const { files, world, serve, someLooks } = setUp();
+  const ended = serve();
+  await someLooks();
+  const first = await connectLocal(files);
+  expect(await first?.stopIfIdle()).toBe(false);
+  world.hasTasks = false;
+  const second = await connectLocal(files);
+  expect([await first?.stopIfIdle(), world.stops]).toEqual([false, 0]);
+  second?.close();
+  while ((await first?.stopIfIdle()) === false) await sleep(5);
+  await ended;
+  expect(world.stops).toBe(1);
 });
 
 it('leaves the files of a cluster on another machine alone', async () => {
