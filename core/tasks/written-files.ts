@@ -70,7 +70,8 @@ export class WrittenFiles {
     const firstSavedMs = this.#firstSavedMs;
     const hasSaved = firstSavedMs !== null;
     if (folder === '.') return { hasSaved, atRisk: [], notes: [...this.#sentNotes(look), ...this.#unsavedNotes(look)] };
-    if (!hasSaved || !mayLeaveFiles(this.#spec)) return { hasSaved, atRisk: [], notes: [] };
+    if (!mayLeaveFiles(this.#spec)) return { hasSaved, atRisk: [], notes: [] };
+    if (!hasSaved) return { hasSaved, atRisk: [], notes: this.#elsewhereNotes(look, folder) };
     const output = outputPathOf(this.#spec);
     const isResult = ({ path }: WrittenFile): boolean =>
       output !== undefined && (output === '.' || isAtOrBelow(path, output));
@@ -104,6 +105,14 @@ export class WrittenFiles {
     if (replaced.length === 0) return [];
     return [
       `The task changed files that you sent: ${namesOf(replaced)}. If they come from a trial on your machine, the program may have resumed from that trial. To start from the beginning, list them in .synktiignore, and run it again.`,
+    ];
+  }
+
+  #elsewhereNotes({ files, program, nowMs }: Look, folder: string): string[] {
+    const early = files.filter((file) => !HIDDEN.test(file.path) && this.#sinceMs(file) < nowMs - ENDING_MS);
+    if (program !== 'ended' || this.#isResumed || early.length === 0) return [];
+    return [
+      `The task saved nothing in its checkpoint directory ${folder}/, but it wrote ${namesOf(early)}. An interruption would lose such files. To keep all files, use "--checkpoint .".`,
     ];
   }
 

@@ -51,6 +51,13 @@ it('does not warn of final results, although a stop would leave them behind', ()
   expect(watch('ck')(130, files).said).toContain('"model"');
 });
 
+it('says at the end that the program wrote elsewhere than into its checkpoint', () => {
+  const files = { 'saves/a': [101, 120], '.cache/a': [101], model: [120] };
+  expect(watch('ck')(121, files, 'ended').said).toContain('ck/, but it wrote "saves/a".');
+  expect(watch('ck')(121, { model: [120] }, 'ended').said).toBe('');
+  expect(watch('ck', true)(121, files, 'ended').said).toBe('');
+});
+
 it('keeps further names for the end', () => {
   const look = watch('ck');
   const said = [110, 120, 130].map((now) => look(now, { 'ck/a': [now], [now]: [now - 1] }).said !== '');

@@ -23,6 +23,7 @@ import { referenceOf, type Verdict, verdictOf } from '../../rehearsal/command/ve
 import type { Flags } from '../../rehearsal/flags.js';
 import { plainScreen } from '../../rehearsal/report/screen.js';
 import { runSameResult } from '../../rehearsal/same-result/runs.js';
+import { readExclusions } from '../../rehearsal/same-result/settings.js';
 import { prepareImages } from '../../rehearsal/service/docker.js';
 import { secretFromShell } from '../../rehearsal/tasks/secrets.js';
 import { colorsOf, type SessionFlags } from '../flags.js';
@@ -95,7 +96,12 @@ export async function rehearse(command: readonly string[], given: RehearseFlags)
     return 1;
   }
   const { facts, report } = end.report;
-  const verdict = verdictOf({ ...facts, checks: report.checks, expectsSaves: plan.expectsSaves });
+  const verdict = verdictOf({
+    ...facts,
+    checks: report.checks,
+    expectsSaves: plan.expectsSaves,
+    isExcluded: readExclusions(given.exclude),
+  });
   for (const text of end.notes) writeLine(`Note: ${text}`);
   const lease = referenceOf(facts)?.lease;
   const advice = lease?.state === 'failed' ? await failureLines(typed, plan, lease) : fixLines(typed, verdict);

@@ -19,6 +19,9 @@ export interface Fix {
 }
 
 const MAX_EXCLUSIONS = 4;
+/** Logs and the records of experiment trackers have times and IDs, so no two runs have the same. */
+export const RECORD = /\.log$|(^|\/)(log\.txt$|events\.out\.tfevents\.|(\.hydra|\.snakemake|wandb)\/)/;
+const PICKLE = /\.(pkl|pickle|joblib|pth?|ckpt)$/;
 
 export const isPrinted = ({ path }: Pick<Difference, 'path'>): boolean => path === LOG || path === LAST_LINE;
 
@@ -59,6 +62,8 @@ export function orExclude(text: string, files: readonly Difference[]): Fix {
 
 export const LOSES_LINES =
   'Open the file for appending when the program resumes, and flush or close it before each save.';
+export const UNSAVED_STATE =
+  'the resumed program probably repeats or skips steps, or its checkpoint lacks some state: the random generators, the order of the data, the optimizer, the scheduler, or the best score so far.';
 export const STARTS_OVER =
   'After an interruption, the program took as long as from its start, so it probably does not load its checkpoint. If that takes a flag, such as --resume, add it, and let it work without a checkpoint too.';
 
@@ -79,7 +84,6 @@ export function fixForDifferences(
   }
   const broken = failed.find(({ end }) => end !== null);
   if (broken !== undefined) return { text: whyBroken(broken.task) };
-  if (startsOver) return { text: STARTS_OVER };
   const growth = (file: Difference): number =>
     isText(file) && !isPrinted(file) && file.actual && file.expected ? file.actual.lines - file.expected.lines : 0;
   const [longer, shorter] = [different.filter((one) => growth(one) > 0), different.filter((one) => growth(one) < 0)];
@@ -87,6 +91,11 @@ export function fixForDifferences(
   const missing = different.filter(({ actual }) => actual === null);
   const explained = new Set([...longer, ...shorter, ...added, ...missing].map(({ path }) => path));
   const others = different.filter(({ path }) => !explained.has(path));
+  // A program that merely starts over computes the same values again.
+  if (startsOver && others.length === 0) return { text: STARTS_OVER };
+  const mayBeEqual = others.every(
+    ({ path, expected, actual }) => PICKLE.test(path) && expected?.bytes !== actual?.bytes,
+  );
   const causes = [
     longer.length > 0 &&
       `There are extra lines in ${namesOf(longer)}. Check that the program resumes after its last saved step, and that it repeats neither a header nor lines from after that save.`,
@@ -95,9 +104,13 @@ export function fixForDifferences(
       `Write ${namesOf(missing)} before the save of the same step, because a checkpoint lacks what follows its marker.`,
     added.length > 0 && `Only an interrupted program writes ${namesOf(added)}.`,
     others.length > 0 &&
-      `For ${namesOf(others)}, the checkpoint probably lacks some state: the random generators, the order of the data, the optimizer, the scheduler, or the best score so far.`,
+      (mayBeEqual
+        ? `Pickle can write other bytes for the same value, so load and compare both versions of ${namesOf(others)}. If they differ, ${UNSAVED_STATE}`
+        : `For ${namesOf(others)}, ${UNSAVED_STATE}`),
   ];
-  return orExclude(causes.filter(Boolean).join(' '), different);
+  const text = causes.filter(Boolean).join(' ');
+  // Leaving out every result would prove nothing.
+  return failed.every(({ equal }) => equal > 0) ? orExclude(text, different) : { text };
 }
 
 function whyBroken(task: OwnTask): string {

@@ -37,7 +37,7 @@ export async function settingsOfCommand(
     scenario: { title: 'same result', acts: [], atStart: [], lengthMs: 0 },
     tasks: { ...(usual.tasks as TaskSettings), ...source, isOwn: true, memoryMiB: task.memoryMiB },
     sameResult: {
-      // Pickle writes other bytes for an equal value once it has been loaded, and the saves are numbered.
+      // saved-state.ts has other rules for the saves of synkti.checkpoint.
       isExcluded: (path, field) => statePathOf(path) !== null || isExcluded(path, field),
       hasFixedNotice: false,
       command,

@@ -19,8 +19,11 @@ import {
   lostFiles,
   namesOf,
   orExclude,
+  RECORD,
   STARTS_OVER,
+  UNSAVED_STATE,
 } from './differences.js';
+import { doubtfulState } from './saved-state.js';
 
 export interface Verdict {
   /** `unproven` means that nothing differs, but that too little was tested or compared. */
@@ -38,10 +41,10 @@ export interface Evidence extends SameResultFacts {
   readonly checks: readonly CheckResult[];
   /** See `RunPlan`. */
   readonly expectsSaves: boolean;
+  /** Checks a path against the user's `--exclude`. */
+  readonly isExcluded: (path: string) => boolean;
 }
 
-/** Logs and the records of experiment trackers have times and IDs, so no two runs have the same. */
-const RECORD = /\.log$|(^|\/)(log\.txt$|events\.out\.tfevents\.|(\.hydra|\.snakemake|wandb)\/)/;
 const LONGER = 'Rehearse with an input that takes 20 s or more, and that lets the program save several times.';
 
 const failed = (headline: string, fix: Fix | null): Judgment => ({ outcome: 'failed', headline, fix });
@@ -79,6 +82,7 @@ export function verdictOf(evidence: Evidence): Verdict {
     ...(judgeUndisturbed(evidence) ??
       judgeResults(evidence, faulted) ??
       judgeProof(evidence, faulted) ??
+      judgeState(evidence) ??
       pass(evidence, faulted)),
     rows: rows.filter(([, text]) => text !== ''),
     notCompared: [...new Set([...varying, ...excluded].map(({ path }) => path))],
@@ -186,11 +190,26 @@ function judgeProof({ checks, expectsSaves }: Evidence, faulted: readonly Compar
   });
 }
 
+function judgeState({ results, isExcluded }: Evidence): Judgment | null {
+  const paths = doubtfulState(results, isExcluded);
+  if (paths.length === 0) return null;
+  return unproven(`an interruption changes the last save, in ${namesOf(paths.map((path) => ({ path })))}.`, {
+    text: `If your result is in that save, ${UNSAVED_STATE} Otherwise, leave it out:`,
+    flags: { exclude: [...new Set(paths.map((path) => (paths.length > 2 ? path.replace(/\*\/.*/, '*') : path)))] },
+  });
+}
+
 function pass(evidence: Evidence, faulted: readonly Compared[]): Judgment {
-  const headline = 'the results are the same after a notice and after a crash.';
+  const same = 'the results are the same after a notice and after a crash';
   const hasCheckpoints = faulted.every(({ task, isTested }) => task.checkpoint !== null && isTested);
-  const text =
-    'But each interruption starts the program over, and you pay for that work again. If it can resume from its files:';
-  if (!hasCheckpoints) return { outcome: 'passed', headline, fix: { text, flags: { checkpoint: '.' } } };
-  return { outcome: 'passed', headline, fix: startingOver(evidence).length > 0 ? { text: STARTS_OVER } : null };
+  if (!hasCheckpoints) {
+    const text = 'After each interruption, you pay for its work again. If it can resume from its files:';
+    return {
+      outcome: 'passed',
+      headline: `${same}, but the program starts over.`,
+      fix: { text, flags: { checkpoint: '.' } },
+    };
+  }
+  if (startingOver(evidence).length === 0) return { outcome: 'passed', headline: `${same}.`, fix: null };
+  return { outcome: 'passed', headline: `${same}, but the program seems to start over.`, fix: { text: STARTS_OVER } };
 }

@@ -4,6 +4,7 @@ import type { RunFigures } from '../report/figures.js';
 import type { OwnTask } from '../tasks/own/facts.js';
 import type { TaskComparison } from './compare.js';
 import type { Fault } from './moments.js';
+import type { Results } from './results.js';
 
 export type RunKind = 'plain' | 'undisturbed' | Fault | 'repeated';
 
@@ -38,6 +39,7 @@ export interface SameResultFacts {
   readonly intervals: ReadonlyMap<string, number>;
   /** The keys of the tasks that cannot succeed without saves. With one of them, the undisturbed run is the reference. */
   readonly needingSaves: readonly string[];
+  readonly results?: ReadonlyMap<RunKind, Results>;
 }
 
 export const FAULTS = ['notice', 'crash'] as const;

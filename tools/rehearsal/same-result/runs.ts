@@ -285,6 +285,7 @@ class Runs {
       runs: [...this.#played.values()],
       comparisons: { undisturbed: described('undisturbed'), notice: described('notice'), crash: described('crash') },
       intervals: this.#intervals,
+      results: this.#results,
       needingSaves: this.#needingSaves,
     });
   }

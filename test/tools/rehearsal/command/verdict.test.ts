@@ -3,6 +3,7 @@ import { rehearsedFlags } from '../../../../tools/rehearsal/command/flags.js';
 import { verdictOf } from '../../../../tools/rehearsal/command/verdict.js';
 import { compareResults } from '../../../../tools/rehearsal/same-result/compare.js';
 import { LAST_LINE, type Results } from '../../../../tools/rehearsal/same-result/results.js';
+import { readExclusions } from '../../../../tools/rehearsal/same-result/settings.js';
 import type { OwnTask } from '../../../../tools/rehearsal/tasks/own/facts.js';
 import { interrupted, undisturbed } from '../same-result/tasks.js';
 
@@ -31,10 +32,11 @@ function judge(
     allEndedMs = 1 as number | null,
     expectsSaves = true,
     checks = [] as object[],
+    exclude = [] as string[],
   } = {},
 ) {
   const reader = {
-    isExcluded: () => false,
+    isExcluded: (path: string) => path.startsWith('synkti-'),
     textOf: ({ sha256 }: { sha256: string }) => (sha256.includes('\0') ? null : sha256),
   };
   const compared = compareResults(
@@ -52,6 +54,13 @@ function judge(
     runs,
     comparisons,
     needingSaves: [],
+    results: new Map(
+      Object.entries({ plain, undisturbed: again, notice: plain, crash: faulted }).map(([kind, texts]) => [
+        kind,
+        resultsOf(task, texts),
+      ]),
+    ),
+    isExcluded: readExclusions(exclude),
     checks,
     expectsSaves,
   } as never);
@@ -100,12 +109,30 @@ it('fails if a file that cannot be compared was lost, or has lost lines', () => 
 it.each([
   [{ 'a.csv': '1\n1\n2\n', ...MODEL }, 'extra lines in a.csv'],
   [{ 'a.csv': '2\n', ...MODEL }, 'Lines are missing from a.csv'],
-  [{ 'a.csv': '1\n2\n', model: '\0\n' }, 'For model, the checkpoint probably lacks'],
+  [{ 'a.csv': '1\n2\n', model: '\0\n' }, 'For model, the resumed program probably repeats'],
   [{ 'a.csv': '1\n2\n' }, 'Write model before the save'],
 ])('names the cause of %j', (faulted, cause) => {
   const plain = { 'a.csv': '1\n2\n', ...MODEL };
   expect(judge(plain, faulted)).toMatch(new RegExp(`^failed.*${cause}`));
   expect(judge(plain, faulted, { task: losing('a.csv') })).toMatch(/^failed.*without a.csv.*"checkpoint":"\."/);
+});
+
+it('does not pass if the last save holds another model', () => {
+  const saved = (number: number, text: string) => ({ ...MODEL, [`synkti-files-${number}/w`]: text });
+  expect(judge(saved(3, 'a'), saved(4, 'a'))).toMatch(/^passed/);
+  expect(judge(saved(3, 'a'), saved(4, 'bb'))).toMatch(/^unproven.*last save.*\["synkti-files-\*\/w"\]/);
+  expect(judge(saved(3, 'a'), saved(4, 'b'), { exclude: ['synkti-files-*/w'] })).toMatch(/^passed/);
+  expect(judge(saved(3, 'a'), saved(4, 'b'), { again: saved(5, 'c') })).toMatch(/^passed/);
+  const pickled = (text: string, others: Texts) =>
+    judge({ ...others, 'synkti-state.pickle': 'a' }, { ...others, 'synkti-state.pickle': text });
+  expect(pickled('b', MODEL)).toMatch(/^unproven/);
+  expect(pickled('aa', MODEL)).toMatch(/^passed/);
+  expect(pickled('aa', { [LAST_LINE]: 'done', 'a.log': '' })).toMatch(/^unproven/);
+});
+
+it('never suggests leaving out every result, and explains the bytes of a pickle', () => {
+  expect(judge({ 'a.pkl': '\0a' }, { 'a.pkl': '\0b' })).not.toMatch(/exclude|Pickle/);
+  expect(judge({ ...MODEL, 'a.pkl': '\0a' }, { ...MODEL, 'a.pkl': '\0aa' })).toMatch(/Pickle can.*"exclude"/);
 });
 
 it('tells a failure of the plain run from one after a restart, and from a save that was cut short', () => {
@@ -129,7 +156,7 @@ it('tells a failure of the plain run from one after a restart, and from a save t
 it('accepts a new start only from a program that was not meant to save', () => {
   const task = { ...interrupted(), checkpoints: [] };
   expect(judge(MODEL, MODEL, { task })).toMatch(/^unproven.*stayed empty/);
-  expect(judge(MODEL, MODEL, { task, expectsSaves: false })).toMatch(/^passed.*starts the program over/);
+  expect(judge(MODEL, MODEL, { task, expectsSaves: false })).toMatch(/^passed.*the program starts over/);
 });
 
 it('names the flags that it cannot honor, and refuses what needs a cluster', () => {
