@@ -18,6 +18,8 @@ const JUDGED_RESPONSES = 20;
 
 /** Under a light load, one node can have every prefix. A node without requests gets one after this time, or it is never judged. */
 const IDLE_MS = 60 * SECOND_MS;
+/** Pauses are common when turns are slow, so the node must also have missed its fair share of this many requests. */
+const MISSED_REQUESTS = 8;
 /** Such a request probably misses the cache, so at most one of this many new conversations is used for it. */
 const PROBE_SPACING = 20;
 
@@ -38,20 +40,28 @@ function errorShare({ recent }: History): number {
 
 export class EngineErrors {
   readonly #nodes = new Map<string, History>();
-  readonly #visitedMs = new Map<string, MonoMs>();
+  readonly #lastVisits = new Map<string, { readonly atMs: MonoMs; readonly number: number }>();
+  #visits = 0;
   #sinceProbe = 0;
 
   visit(node: string, nowMs: MonoMs): void {
-    this.#visitedMs.set(node, nowMs);
+    this.#lastVisits.set(node, { atMs: nowMs, number: ++this.#visits });
   }
 
   /** Returns the node that has had no request for the longest time, if it should get this new conversation. */
   takeIdle(nodes: readonly string[], nowMs: MonoMs): string | null {
     if (++this.#sinceProbe < PROBE_SPACING) return null;
     this.#sinceProbe = 0;
-    for (const node of this.#visitedMs.keys()) if (!nodes.includes(node)) this.#visitedMs.delete(node);
-    const lastMs = (node: string): number => this.#visitedMs.get(node) ?? -Number.MAX_SAFE_INTEGER;
-    const [idle = null] = nodes.filter((node) => nowMs - lastMs(node) >= IDLE_MS).sort((a, b) => lastMs(a) - lastMs(b));
+    for (const node of this.#lastVisits.keys()) if (!nodes.includes(node)) this.#lastVisits.delete(node);
+    const numberOf = (node: string): number => this.#lastVisits.get(node)?.number ?? 0;
+    const isIdle = (node: string): boolean => {
+      const last = this.#lastVisits.get(node);
+      return (
+        last === undefined ||
+        (nowMs - last.atMs >= IDLE_MS && this.#visits - last.number >= MISSED_REQUESTS * nodes.length)
+      );
+    };
+    const [idle = null] = nodes.filter(isIdle).sort((a, b) => numberOf(a) - numberOf(b));
     if (idle !== null) this.visit(idle, nowMs);
     return idle;
   }
