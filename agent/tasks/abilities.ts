@@ -7,7 +7,11 @@ const ATTEMPT_MS = 10 * SECOND_MS;
 
 /** Resolves after the first attempt. */
 export async function publishAbilities(node: Pick<TasksHostOptions, 'store' | 'nodeId' | 'workload'>): Promise<void> {
-  const body = writeAbilities(node.workload.inspection === true ? ['keep-files', 'inspection'] : ['keep-files']);
+  const body = writeAbilities([
+    'keep-files',
+    'keep-last-save',
+    ...(node.workload.inspection === true ? ['inspection' as const] : []),
+  ]);
   const { ok } = await node.store.call({ op: 'put', key: abilitiesKey(node.nodeId), body }, ATTEMPT_MS);
   setTimeout(() => void publishAbilities(node), ok ? RENEW_ABILITIES_MS : ATTEMPT_MS).unref();
 }

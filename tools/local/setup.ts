@@ -19,7 +19,8 @@ export async function chooseSetup(
   if (!isObject(saved?.settings?.variables)) {
     writeFileSync(`${path}.new`, JSON.stringify(offered), { mode: 0o600, flush: true });
     renameSync(`${path}.new`, path);
-    return { ...offered, notes: [] };
+    const unknown = `Synkti 0.7.0 did not record the Python of the open tasks, so they continue with ${offered.python?.version ?? 'none'}. To cancel them: synkti down --local`;
+    return { ...offered, notes: hasOpenTasks ? [unknown] : [] };
   }
   // A laptop can be in another network by now.
   const variables = Object.fromEntries([

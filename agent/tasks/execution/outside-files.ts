@@ -3,6 +3,7 @@ import { mkdir, readdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pathsText } from '../../../core/tasks/queue/files/path-list.js';
 import { isProjectTask } from '../../../core/tasks/queue/files/task-folders.js';
+import { DISCARDED } from '../../../core/tasks/queue/reports/notes.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { type Skips, scanFolder } from '../files/scan.js';
 import type { ExecutionFolders, TaskFolders } from './execution-folders.js';
@@ -48,9 +49,7 @@ export async function discardedOutside(spec: TaskSpec, folders: ExecutionFolders
     : await describe(folders.home, '../', (path) => OWN_ENTRY.test(path) || isCache(path));
   const inHome = await describe(isSuspended ? join(folders.home, SUSPENDED_HOME) : homeIn(folders), '~/', isCache);
   return [
-    beside &&
-      `Discarded what the task wrote outside the folder that was sent: ${beside}. To keep such files, send the parent folder, as "--project .." does.`,
-    inHome &&
-      `Discarded what the task wrote into its home directory: ${inHome}. To keep such files, write them into the working directory.`,
+    beside && `${DISCARDED.beside}: ${beside}. To keep such files, send the parent folder, as "--project .." does.`,
+    inHome && `${DISCARDED.home}: ${inHome}. To keep such files, write them into the working directory.`,
   ].filter((text) => text !== null);
 }

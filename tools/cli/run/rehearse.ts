@@ -99,10 +99,11 @@ export async function rehearse(command: readonly string[], given: RehearseFlags)
   const verdict = verdictOf({
     ...facts,
     checks: report.checks,
+    notes: end.notes,
     expectsSaves: plan.expectsSaves,
     isExcluded: readExclusions(given.exclude),
   });
-  for (const text of end.notes) writeLine(`Note: ${text}`);
+  for (const text of end.notes) if (!verdict.fix?.text.includes(text)) writeLine(`Note: ${text}`);
   const lease = referenceOf(facts)?.lease;
   const advice = lease?.state === 'failed' ? await failureLines(typed, plan, lease) : fixLines(typed, verdict);
   const passed = verdict.outcome === 'passed';

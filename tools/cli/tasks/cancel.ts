@@ -1,11 +1,12 @@
 /** `synkti tasks cancel`: cancels tasks and arrays. */
 
+import { nodeCan } from '../../../aws/tasks/abilities.js';
 import type { CancelEnd } from '../../../aws/tasks/end.js';
-import { countText } from '../../../core/text/format.js';
+import { countText, wrap } from '../../../core/text/format.js';
 import { keptCommand, runName } from '../../client/tasks/kept-files.js';
 import { type Canceled, cancelNamed, type FindOptions, type TaskQueue } from '../../client/tasks/named-tasks.js';
 import { type CommandSession, printResult } from '../session.js';
-import { writeOver } from '../terminal.js';
+import { writeError, writeOver } from '../terminal.js';
 import { unknownText } from './list.js';
 
 /** Fewer tasks than this need no progress line. */
@@ -29,7 +30,18 @@ export async function cancel(
     unknownText(unknown) +
     (options.keepFiles === true ? session.suggest(keptText(ends, ids)) : '');
   printResult(session, { cluster, tasks, unknown }, text);
+  writeError(await olderNodeNote(place, ends).catch(() => ''));
   return ends.every(({ end }) => end.type === 'canceled') ? 0 : 1;
+}
+
+async function olderNodeNote({ store }: TaskQueue, ends: Canceled['ends']): Promise<string> {
+  const keepers = ends.filter(({ end }) => end.type === 'canceled' && end.keepsFiles === true);
+  for (const node of new Set(keepers.flatMap(({ task }) => task.lease?.holder ?? []))) {
+    if (await nodeCan(store, node, 'keep-last-save')) continue;
+    const text = `Note: ${node} has Synkti 0.7, so --continue starts from the last uploaded checkpoint, if there is one. Later saves are only among the kept files.`;
+    return `${wrap(text, 80).join('\n')}\n`;
+  }
+  return '';
 }
 
 function keptText(ends: Canceled['ends'], ids: readonly string[]): string {

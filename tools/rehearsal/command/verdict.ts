@@ -1,5 +1,6 @@
 /** Reduces the runs of `synkti run --rehearse` to one screen: what each has shown, and the one next step. Pure. */
 import { statePathOf } from '../../../core/tasks/queue/files/result-layers.js';
+import { DISCARDED } from '../../../core/tasks/queue/reports/notes.js';
 import { countText } from '../../../core/text/format.js';
 import { showDuration } from '../../../core/text/values.js';
 import { type CheckResult, seconds } from '../../client/checks/checks.js';
@@ -39,12 +40,16 @@ type Judgment = Pick<Verdict, 'outcome' | 'headline' | 'fix'>;
 
 export interface Evidence extends SameResultFacts {
   readonly checks: readonly CheckResult[];
+  /** What the node has noted in the undisturbed run. */
+  readonly notes: readonly string[];
   /** See `RunPlan`. */
   readonly expectsSaves: boolean;
   /** Checks a path against the user's `--exclude`. */
   readonly isExcluded: (path: string) => boolean;
 }
 
+/** This value of `--exclude` stands for the home directory, as `(log)` does for the log. */
+const HOME = '(home)';
 const LONGER = 'Rehearse with an input that takes 20 s or more, and that lets the program save several times.';
 
 const failed = (headline: string, fix: Fix | null): Judgment => ({ outcome: 'failed', headline, fix });
@@ -80,6 +85,7 @@ export function verdictOf(evidence: Evidence): Verdict {
   ];
   return {
     ...(judgeUndisturbed(evidence) ??
+      judgeDiscarded(evidence) ??
       judgeResults(evidence, faulted) ??
       judgeProof(evidence, faulted) ??
       judgeState(evidence) ??
@@ -123,9 +129,26 @@ function judgeUndisturbed(evidence: Evidence): Judgment | null {
   );
 }
 
+function judgeDiscarded({ notes, isExcluded }: Evidence): Judgment | null {
+  const noted = (start: string): string | undefined => notes.find((text) => text.startsWith(start));
+  const [beside, home] = [noted(DISCARDED.beside), noted(DISCARDED.home)];
+  if (beside !== undefined) return failed('files are lost even without an interruption.', { text: beside });
+  if (home === undefined || isExcluded(HOME)) return null;
+  return unproven('the files in the home directory are neither kept nor compared.', {
+    text: `${home} If they are only downloads or caches, leave them out:`,
+    flags: { exclude: [HOME] },
+  });
+}
+
 function judgeResults(evidence: Evidence, faulted: readonly Compared[]): Judgment | null {
   const differing = faulted.filter(hasDifference);
   if (differing.length > 0) {
+    // Starved nodes lose their tasks, which then fail. Different files remain evidence.
+    if (
+      differing.every(({ task }) => task.lease?.state === 'failed' && task.lease.attempts.at(-1)?.end === 'lost') &&
+      evidence.checks.some(({ tooBusy }) => tooBusy)
+    )
+      return BUSY;
     const fix = fixForDifferences(differing, startingOver(evidence).length > 0, isText);
     return failed('an interruption changes the results.', fix);
   }

@@ -274,9 +274,12 @@ class Runs {
 
   #report(): SameResultReport {
     const { pathOf } = this.#store;
+    const isCommand = this.#options.settings.sameResult?.command !== undefined;
     const described = (kind: RunKind) =>
       this.#compare(kind).map((comparison) => {
-        const changed = comparison.different.find(({ expected, actual }) => expected !== null && actual !== null);
+        const inBoth = comparison.different.filter(({ expected, actual }) => expected !== null && actual !== null);
+        // A line says more than bytes do. The JSON of `rehearse` keeps naming the first file.
+        const changed = inBoth.find(({ expected }) => isCommand && expected?.isText) ?? inBoth[0];
         if (changed?.expected == null || changed.actual === null) return { ...comparison, firstDifference: null };
         const text = changed.field ?? firstDifference(pathOf(changed.expected), pathOf(changed.actual));
         return { ...comparison, firstDifference: { path: changed.path, text } };

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { DISCARDED } from '../../../../core/tasks/queue/reports/notes.js';
 import { rehearsedFlags } from '../../../../tools/rehearsal/command/flags.js';
 import { verdictOf } from '../../../../tools/rehearsal/command/verdict.js';
 import { compareResults } from '../../../../tools/rehearsal/same-result/compare.js';
@@ -32,6 +33,7 @@ function judge(
     allEndedMs = 1 as number | null,
     expectsSaves = true,
     checks = [] as object[],
+    notes = [] as string[],
     exclude = [] as string[],
   } = {},
 ) {
@@ -54,6 +56,7 @@ function judge(
     runs,
     comparisons,
     needingSaves: [],
+    notes,
     results: new Map(
       Object.entries({ plain, undisturbed: again, notice: plain, crash: faulted }).map(([kind, texts]) => [
         kind,
@@ -128,6 +131,13 @@ it('does not pass if the last save holds another model', () => {
   expect(pickled('b', MODEL)).toMatch(/^unproven/);
   expect(pickled('aa', MODEL)).toMatch(/^passed/);
   expect(pickled('aa', { [LAST_LINE]: 'done', 'a.log': '' })).toMatch(/^unproven/);
+});
+
+it('does not pass a program whose files the node discards', () => {
+  expect(judge(MODEL, MODEL, { notes: [`${DISCARDED.beside}: "../a".`] })).toMatch(/^failed.*"..\/a"/);
+  const notes = [`${DISCARDED.home}: "~/a".`];
+  expect(judge(MODEL, MODEL, { notes })).toMatch(/^unproven.*"~\/a".*\["\(home\)"\]/);
+  expect(judge(MODEL, MODEL, { notes, exclude: ['(home)'] })).toMatch(/^passed/);
 });
 
 it('never suggests leaving out every result, and explains the bytes of a pickle', () => {

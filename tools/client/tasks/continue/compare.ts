@@ -34,6 +34,7 @@ export async function findDifferences(
   kept: readonly Origin[],
 ): Promise<Difference[]> {
   const specs = distinct([...named, ...kept.map(({ spec }) => spec)], partOf);
+  if (specs.length === 0) return compareFiles('file', null, null);
   const found = specs.map((old) => compareOptions(old, task, indexes !== undefined));
   for (const old of distinct(specs, filesKey)) {
     found.push(compareFiles('file', await files.workdirOf(old), await files.workdirOf(task)));

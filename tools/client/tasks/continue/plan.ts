@@ -75,7 +75,10 @@ export async function planContinuations(
         ? new UserError([error.message, ...wrap(`Note: ${text}`, 80)].join('\n'))
         : error;
     });
-    const specs = (await inParallel(old, readSpec)).filter((spec) => spec !== null);
+    let found = await inParallel(old, readSpec);
+    // A node can archive a task that has just ended between the two reads.
+    if (found.includes(null)) found = await inParallel(byName((await place.reader.read([name])).tasks)(name), readSpec);
+    const specs = found.filter((spec) => spec !== null);
     const differences = [...(await findDifferences(place, request, specs, plan.kept)), ...plan.members];
     const saved = plan.kept.filter(({ checkpoint }) => checkpoint !== null);
     all.tasks.push(
