@@ -8,7 +8,7 @@ import zipfile
 from pathlib import Path
 
 import pytest
-from conftest import cli
+from conftest import cli, node_command
 
 PIP, UV = "~/.config/pip/pip.conf", "~/.config/uv/uv.toml"
 PROJECT = "[project]\nname = 'p'\nversion = '1'\ndependencies = ['acme']\n"
@@ -79,3 +79,8 @@ def test_tasks_stay_within_the_visible_gpus(project, tmp_path, monkeypatch):
         assert ended.stdout == f"{assigned}\n", ended.stderr
     assert "differs from your settings in CUDA_VISIBLE_DEVICES" in ended.stderr
     assert "at most 2" in cli("run", "--local", "--gpus", "3", "main.py").stderr
+
+
+def test_the_cluster_does_not_hold_a_pipe_of_the_shell():
+    script = 'set -o pipefail; "$@" tasks --local 200>&1 | cat'
+    assert subprocess.run(["bash", "-c", script, "bash", *node_command("synkti.mjs")], timeout=120).returncode == 0

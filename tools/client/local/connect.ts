@@ -1,6 +1,6 @@
 /** Connects a command to the local cluster, and starts its process if none runs: see tools/local. */
 import { spawn } from 'node:child_process';
-import { chmodSync, closeSync, mkdirSync, openSync } from 'node:fs';
+import { chmodSync, closeSync, existsSync, mkdirSync, openSync, readdirSync } from 'node:fs';
 import { createConnection } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -47,6 +47,8 @@ const MAX_SOCKET_BYTES = 103;
 const MAX_STARTS = 3;
 /** Commands that want a restart at the same time keep each other from it, so each leaves for a random time. */
 const MAX_ROUNDS = 5;
+/** Shells use lower numbers for their pipes. */
+const MAX_DESCRIPTORS = 256;
 const MAX_ABSENCE_MS = 300;
 
 /** @throws UserError */
@@ -135,6 +137,16 @@ export function connectLocal(files: LocalFiles = localFiles()): Promise<LocalCon
   });
 }
 
+/**
+ * Node.js lets a child inherit descriptors with high numbers, such as a shell's pipe or lock, and their other users would
+ * wait for the cluster to end. They cannot be closed for the child, so the log takes their place.
+ */
+function descriptorsFor(log: number): (number | 'ignore')[] {
+  const open = new Set([1, 2, ...(existsSync('/dev/fd') ? readdirSync('/dev/fd').map(Number) : [])]);
+  const length = Math.min(MAX_DESCRIPTORS, Math.max(...open) + 1);
+  return Array.from({ length }, (_, at) => (at > 0 && open.has(at) ? log : 'ignore'));
+}
+
 async function start(files: LocalFiles, setup: NodeSetup, onNote?: LocalOptions['onNote']): Promise<LocalConnection> {
   createFolder(files);
   for (let starts = 0; starts < MAX_STARTS; starts++) {
@@ -144,7 +156,7 @@ async function start(files: LocalFiles, setup: NodeSetup, onNote?: LocalOptions[
     const child = spawn(process.execPath, [program], {
       cwd: files.folder,
       detached: true,
-      stdio: ['ignore', log, log],
+      stdio: descriptorsFor(log),
       env: Object.fromEntries(
         Object.entries({ ...process.env, [SETUP_VARIABLE]: JSON.stringify(setup) }).filter(
           ([name]) => !/^(AWS_|PYTHON|NODE_OPTIONS$)/.test(name),
