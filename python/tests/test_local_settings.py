@@ -19,6 +19,10 @@ CASES = {
     ),
     "uv takes the first index": ({UV: "index-url = '@3'\n[[index]]\nurl = '@1'", "requirements.txt": "acme"}, 1),
     "requirements override pip": ({PIP: "[global]\nindex-url = @3", "requirements.txt": "-i @2\nacme"}, 2),
+    "a project's uv.toml comes first": (
+        {UV: "index-url = '@3'", "uv.toml": "[[index]]\nurl = '@1'", "requirements.txt": "acme"},
+        1,
+    ),
     "a project overrides both": (
         {
             PIP: "[global]\nextra-index-url = @3",

@@ -1,7 +1,7 @@
 /** Turns the source of a project's packages into the setup of a task, which nodes of 0.6.0 can run too. */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { posix, resolve } from 'node:path';
+import { join, posix, resolve } from 'node:path';
 import { several } from '../../../core/text/format.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -21,7 +21,7 @@ import { workspaceLock } from './dependencies/uv-lock.js';
 import { installedFiles, readPackage, type Table, textsAt } from './own-package.js';
 import type { Project } from './project.js';
 import type { ExpectedPython } from './python-version.js';
-import { projectWith } from './surroundings.js';
+import { outerFolders, projectWith } from './surroundings.js';
 
 export interface Packages {
   /** Says where the packages come from. */
@@ -200,7 +200,9 @@ function planSetup(
   const setupFiles = new Set([
     ...textsAt(given, 'setupFiles'),
     ...paths,
-    ...['uv.toml', 'poetry.toml'].flatMap((name) => [name, folder.at(name)]).filter((path) => project.has(path)),
+    ...['uv.toml', 'poetry.toml']
+      .flatMap((name) => [name, folder.at(name), ...foldersOf(project).map((one) => one.at(name))])
+      .filter((path) => project.has(path)),
     ...Object.keys(files).map((name) => `${OWN_FOLDER}/${name}`),
   ]);
   const isLimited = wanted.hasSetup ? given.setupFiles != null : !seesAll;
@@ -209,8 +211,20 @@ function planSetup(
     files: { ...plain.files, ...files },
     roots: [...plain.roots, ...locals.flatMap(({ roots }) => roots)],
     isConda: conda !== undefined,
-    notes: seesAll ? ['the setup builds code of this folder, so a node repeats it after each edit.'] : [],
+    notes: [
+      ...(seesAll ? ['the setup builds code of this folder, so a node repeats it after each edit.'] : []),
+      ...unsentSettingsNotes(project, wanted),
+    ],
   };
+}
+
+/** uv finds its settings in the folders above the current one too. */
+function unsentSettingsNotes(project: Project, { isFlags }: Wanted): string[] {
+  const outer = outerFolders(project).find((one) => existsSync(join(one, 'uv.toml')));
+  if (outer === undefined || foldersOf(project).some((one) => one.has('uv.toml'))) return [];
+  return [
+    `${join(outer, 'uv.toml')} is not sent, so a public package can take the place of one from its indexes. To use them, send its folder with ${isFlags ? '--project' : 'the argument project'}.`,
+  ];
 }
 
 /** Returns the words that advise the option `active`, which excludes extras and groups. */

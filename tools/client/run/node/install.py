@@ -15,6 +15,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -55,6 +56,7 @@ CAUSES = {
         "uv cannot read a requirement. If pip can, add: --setup 'pip install -r requirements.txt'"
     ),
 }
+INDEX_TABLES = r"\[\[(tool\.uv\.)?index]]|index *= *\["
 
 
 class InstallError(Exception):
@@ -114,28 +116,38 @@ def adopt_pip_settings(skipped: list[str]) -> None:
                 os.environ.setdefault(variable, " ".join(value.split()))
 
 
+def project_search(steps: dict[str, Any]) -> Callable[[str], re.Match[str] | None]:
+    """Returns a function that finds the start of a line in the project's settings and requirements."""
+    folder, words = Path(steps.get("folder", ".")), steps.get("pip", [])
+    paths = [place / name for place in (folder, *folder.parents) for name in ("uv.toml", "pyproject.toml")]
+    paths += [Path(os.path.normpath(folder / words[at + 1])) for at, word in enumerate(words) if word == "-r"]
+    text = "\n".join(path.read_text(errors="replace") for path in paths if path.is_file())
+    text = re.sub(r"(?ms)^# /// script.*?^# ///", uncomment, text)
+    return lambda pattern: re.search(rf"^[ \t]*(?:{pattern})", text, re.M)
+
+
+def prefer_project_indexes(steps: dict[str, Any]) -> None:
+    """A project that names an index for uv expects its package, even if PyPI has a higher version of that name."""
+    has = project_search(steps)
+    if has(rf"{INDEX_TABLES}|extra-index-url") and not has("--extra-index-url|index-strategy.*best-match"):
+        for key in steps.keys() & {"pip", "with", "tools"}:
+            steps[key] = ["unsafe-first-match" if word == "unsafe-best-match" else word for word in steps[key]]
+
+
 def adopt_user_indexes(steps: dict[str, Any], user: dict[str, Any], scratch: Path) -> list[str]:
     """Orders the indexes on the user's own machine. Returns the settings of pip that must not become variables of uv.
 
     pip takes the best version of all indexes, and uv the first index that has the package. uv's variables override
     all files, whereas a project overrides the configuration of pip. tools/client/local/settings.ts describes `user`.
     """
-    env, folder, words = os.environ, Path(steps.get("folder", ".")), steps.get("pip", [])
-    paths = [place / name for place in (folder, *folder.parents) for name in ("uv.toml", "pyproject.toml")]
-    paths += [Path(os.path.normpath(folder / words[at + 1])) for at, word in enumerate(words) if word == "-r"]
-    project = "\n".join(path.read_text(errors="replace") for path in paths if path.is_file())
-
-    def has(pattern: str) -> re.Match[str] | None:
-        return re.search(rf"^[ \t]*(?:{pattern})", re.sub(r"(?ms)^# /// script.*?^# ///", uncomment, project), re.M)
-
+    env, has = os.environ, project_search(steps)
     skipped = []
     if named := has(r"(?:-i|--index-url)[ =]*(\w+://\S+)"):
         env.setdefault("UV_INDEX_URL", os.path.expandvars(named[1]))
-    tables = r"\[\[(tool\.uv\.)?index]]|index *= *\["
-    if user["defaultIndex"] or has(rf"-i |(--)?index-url|({tables})[^\[]*\bdefault *= *true"):
+    if user["defaultIndex"] or has(rf"-i |(--)?index-url|({INDEX_TABLES})[^\[]*\bdefault *= *true"):
         skipped.append("index-url")
     extras = env.get("PIP_EXTRA_INDEX_URL", "").split()
-    if extras and (user["hasExtras"] or has(rf"{tables}|extra-index-url")):
+    if extras and (user["hasExtras"] or has(rf"{INDEX_TABLES}|extra-index-url")):
         print("Note: both uv and pip have further indexes. uv's come first, then pip's, then the default.", flush=True)
         skipped.append("extra-index-url")
         (scratch / "uv").mkdir()
@@ -262,6 +274,7 @@ def install(steps: dict[str, Any], prefix: Path, scratch: Path) -> None:
     uv = tools / "bin/uv"
     user = json.loads(os.environ.get("SYNKTI_USER_UV", "null"))
     adopt_pip_settings(adopt_user_indexes(steps, user, scratch) if user else [])
+    prefer_project_indexes(steps)
     # The home folder of a setup is its working folder, which each task gets a copy of.
     if Path.home().resolve() == Path.cwd():
         os.environ["HOME"] = str(scratch)
