@@ -63,6 +63,7 @@ beforeEach(async () => {
     },
     addresses: {
       nextBalancer: () => addresses.nextBalancer(),
+      placeOf: (host: string, port: number) => addresses.placeOf(host, port),
       insideOf: () => '127.0.0.1',
       portsOf: () => new Map(),
     },
