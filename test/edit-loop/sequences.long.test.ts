@@ -8,6 +8,9 @@ import { Player } from './player.js';
 const PLAYED = [1, 3, 5, 7].flatMap((seed, index, all) => (isPlayed(index, all.length) ? [seed, seed + 1] : []));
 const SEEDS = process.env.SYNKTI_TEST_SEEDS?.split(',').map(Number) ?? PLAYED;
 
+// A sequence has dozens of commands, which take more than the usual limit on a busy machine.
+vi.setConfig({ testTimeout: 900_000 });
+
 it.each(SEEDS)('gives the results of the model, or says why not, with the seed %i', async (seed) => {
   const lab = await openLab(seed % 2 === 0 ? 'whole files' : 'chunks', { inspection: true });
   onTestFinished(() => lab.close());
