@@ -57,6 +57,17 @@ const compiledLib: Plugin = {
   },
 };
 
+/** Loading a module of core/ has no effects, so a bundle can leave out the tables of those that it does not use. */
+const pureCore: Plugin = {
+  name: 'pure-core',
+  setup: (esbuild) => {
+    esbuild.onResolve({ filter: /^\..*\.js$/ }, ({ resolveDir, path }) => {
+      const file = join(resolveDir, path).replace(/js$/, 'ts');
+      return file.startsWith(join(root, 'core/')) ? { path: file, sideEffects: false } : null;
+    });
+  },
+};
+
 /** Lambda functions bundle their SDK clients, because the copy in the runtime loads more slowly and can change. */
 const LAMBDAS = ['interruption', 'termination', 'reconciler', 'lifecycle', 'states'];
 
@@ -102,7 +113,7 @@ const groups: readonly Group[] = [
   {
     entry: LAMBDAS.map((name) => `lambda/${name}.ts`),
     out: LAMBDAS.map((name) => `lambda/${name}/index.mjs`),
-    options: ON_AWS,
+    options: { ...ON_AWS, plugins: [...(ON_AWS.plugins ?? []), pureCore] },
   },
   { entry: 'agent/relay/main.ts', out: 'relay.mjs', options: { minify: true } },
   // The command line starts sim-worker.mjs as a worker thread.
