@@ -85,14 +85,20 @@ export function shortZone(zone: string, region: string): string {
 
 /**
  * Wraps text at `width` columns. The first line starts with `head`, and the others are indented by its length. A number
- * stays on the same line as its unit `s`.
+ * stays on the same line as its unit `s`, and a flag with its value `.`. A command on a line of its own stays as it is.
  */
 export function wrap(text: string, width: number, head = ''): string[] {
   const indent = ' '.repeat(head.length);
+  const command = /\n( {2}(?:synkti|npx|aws) .*)(?:\n(?=\S))?/.exec(text);
+  if (command !== null) {
+    const [before, after] = [text.slice(0, command.index), text.slice(command.index + command[0].length)];
+    const wrapped = (part: string, start: string): string[] => (part.trim() === '' ? [] : wrap(part, width, start));
+    return [...wrapped(before, head), command[1] ?? '', ...wrapped(after, indent)];
+  }
   const lines: string[] = [];
   let line = head;
   let empty = true;
-  for (const word of text.split(/(?<!\d(?= s\b)) /)) {
+  for (const word of text.split(/(?<!\d(?= s\b)) (?!\.(?![\w/]))/)) {
     if (!empty && line.length + 1 + word.length > width) {
       lines.push(line);
       line = indent + word;

@@ -7,7 +7,7 @@ import { UserError } from '../../core/text/user-error.js';
 import { completeCommands, type Selection } from '../client/cluster/suggestions.js';
 import { packagePath } from '../client/own-files.js';
 import { addCommands, commandNames, wantedCommand } from './commands.js';
-import { writeError } from './terminal.js';
+import { keepFlags, writeError } from './terminal.js';
 
 declare const SYNKTI_VERSION: string | undefined;
 
@@ -35,12 +35,13 @@ export async function main(argv: readonly string[]): Promise<void> {
   // A closed output, as with `| head`, is not an error here. Long commands handle it themselves.
   process.stdout.on('error', () => {});
   if (argv[0] === 'run') process.stderr.on('error', () => {});
-  let selection: Selection = {};
+  let selection = selectionIn(argv);
   try {
-    checkCommand(argv);
+    checkCommand(argv, selection);
     const program = await programFor(wantedCommand(argv));
     program.hook('preAction', (_, command) => {
       selection = selectionOf(command);
+      keepFlags(selection);
     });
     // Without arguments, print the help to stdout.
     await program.parseAsync(argv.length === 0 ? ['--help'] : withVersion(withSubcommandHelp(argv, program)), {
@@ -48,6 +49,8 @@ export async function main(argv: readonly string[]): Promise<void> {
     });
   } catch (error) {
     process.exitCode = exitCodeOf(error, selection);
+  } finally {
+    keepFlags({});
   }
 }
 
@@ -106,6 +109,7 @@ const withVersion = (argv: readonly string[]): string[] =>
   /^(-v|-V|version)$/.test(argv.join(' ')) ? ['--version'] : [...argv];
 
 const DEPLOY = 'To deploy a cluster for tasks, run:\n  synkti up\nTo deploy your AWS CDK app, run:\n  npx cdk deploy';
+const LOCAL_START = 'The local cluster starts automatically when you run a program:\n  synkti run train.py';
 const START = `A cluster is a construct in an AWS CDK app. To write an app, run one of these:
   npx synkti init tasks
   npx synkti init service`;
@@ -152,16 +156,16 @@ function withSubcommandHelp(argv: readonly string[], program: Command): readonly
  * Points from `synkti deploy` to the CDK, and from `synkti cancel` to the tasks.
  * Also reports an unknown command in `synkti help X`, for which the parser would print the whole list. @throws UserError
  */
-function checkCommand(argv: readonly string[]): void {
+function checkCommand(argv: readonly string[], { local }: Selection): void {
   const name = wantedCommand(argv) ?? '';
-  const selection = selectionIn(argv);
-  if (name === 'exec' && selection.local) {
+  if (name === 'exec' && local) {
     throw new UserError('To run a command in a task of the local cluster:\n  synkti tasks exec ID --local -- COMMAND');
   }
-  const way = OF_THE_CDK.get(name) ?? OF_TASKS.get(name);
+  const usual = OF_THE_CDK.get(name) ?? OF_TASKS.get(name);
+  const way = local && usual === DEPLOY ? LOCAL_START : usual;
   if (way !== undefined) {
     const id = argv[0] === name && /^[a-z0-9][a-z0-9.-]{0,69}$/.test(argv[1] ?? '') ? argv[1] : 'ID';
-    const advice = completeCommands(way.replace(/ ID(?=$| --)/, ` ${id}`), OF_TASKS.has(name) ? selection : {});
+    const advice = way.replace(/ ID(?=$| --)/, ` ${id}`);
     throw new UserError(`There is no command "${name}".\n${advice}`);
   }
   if (name === 'sweep' && argv.includes('--each')) throw new UserError(SWEEP);

@@ -1,7 +1,7 @@
 /** The AWS session of a command, and its output. */
 import { wrap } from '../../core/text/format.js';
 import { openSession, type Session } from '../client/account/session.js';
-import { completeCommands } from '../client/cluster/suggestions.js';
+import { completeCommands, wrapAroundCommands } from '../client/cluster/suggestions.js';
 import type { LocalOptions } from '../client/local/connect.js';
 import { type Colors, colorsOf, type SessionFlags } from './flags.js';
 import { codePrompt } from './mfa.js';
@@ -24,11 +24,12 @@ export async function withSession<T>(
   work: (session: CommandSession) => Promise<T>,
   { submits }: Pick<LocalOptions, 'submits'> = {},
 ): Promise<T> {
-  const onNote = (text: string): void => writeError(`${wrap(text, 80).join('\n')}\n`);
+  const suggest = (text: string): string => completeCommands(text, flags);
+  const onNote = (text: string): void => writeError(`${wrapAroundCommands(suggest(text), 80).join('\n')}\n`);
   const session = Object.assign(await openSession(flags, process.env, { askForCode: codePrompt(), submits, onNote }), {
     json: flags.json === true,
     colors: colorsOf(flags),
-    suggest: (text: string) => completeCommands(text, flags),
+    suggest,
   });
   if (session.regionNote) writeError(`${wrap(`Note: ${session.regionNote}`, 80).join('\n')}\n`);
   try {

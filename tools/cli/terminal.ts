@@ -4,12 +4,21 @@
  */
 import { once } from 'node:events';
 import { visible } from '../../core/text/printable.js';
+import { completeCommandLines, type Selection } from '../client/cluster/suggestions.js';
 
-/** Writes to stdout. */
+let selection: Selection = {};
+
+/** Sets the flags that {@link writeError} adds to suggested commands. */
+export function keepFlags(flags: Selection): void {
+  selection = flags;
+}
+
+/** Writes to stdout. That can be a log or JSON, so the caller completes any command with `session.suggest`. */
 export const writeOut = (text: string): void => void process.stdout.write(visible(text));
 
-/** Writes to stderr. */
-export const writeError = (text: string): void => void process.stderr.write(visible(text));
+/** Writes to stderr. A command on a line of its own gets the flags that select the cluster. */
+export const writeError = (text: string): void =>
+  void process.stderr.write(visible(completeCommandLines(text, selection)));
 
 /** Replaces the last line of stderr. An empty text removes it. */
 export const writeOver = (text: string): void => void process.stderr.write(`\r\u001b[K${visible(text)}`);

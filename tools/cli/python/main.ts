@@ -8,7 +8,7 @@ import { messageOf } from '../../../core/text/error-message.js';
 import { printable } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { MINUTE_MS } from '../../../core/units.js';
-import { completeCommands } from '../../client/cluster/suggestions.js';
+import { completeCommands, type Selection } from '../../client/cluster/suggestions.js';
 import { writeOut } from '../terminal.js';
 import { cancelUnnamedWork, closeExecutor, EXECUTOR_METHODS } from './executor.js';
 import { type Place, type Target, withPlace } from './places.js';
@@ -33,12 +33,21 @@ const escaped = (char: string): string => `\\u${char.charCodeAt(0).toString(16).
 const send = (message: object): void => writeOut(`${JSON.stringify(message).replace(/[^ -~]/g, escaped)}\n`);
 const running = new Map<number, { readonly abort: AbortController; readonly end: Promise<void> }>();
 
+/** A notebook can set these variables itself, and then the terminal into which a command is pasted lacks them. */
+const selectionOf = ({ access, variables }: Target): Selection => ({
+  cluster: variables.SYNKTI_CLUSTER || undefined,
+  profile: variables.AWS_PROFILE || undefined,
+  region: variables.AWS_REGION || variables.AWS_DEFAULT_REGION || undefined,
+  endpoint: variables.AWS_ENDPOINT_URL || undefined,
+  ...access,
+});
+
 async function answer(
   { id, target, params }: Request,
   method: keyof typeof METHODS,
   signal: AbortSignal,
 ): Promise<void> {
-  const suggest = (text: string): string => printable(completeCommands(text, target.access));
+  const suggest = (text: string): string => printable(completeCommands(text, selectionOf(target)));
   const note = (text: string): void => send({ note: suggest(text) });
   try {
     const work = (place: Place): Promise<unknown> => METHODS[method]({ ...place, signal, note, suggest }, params);

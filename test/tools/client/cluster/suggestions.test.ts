@@ -1,8 +1,11 @@
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { wrap } from '../../../../core/text/format.js';
 import { programFor } from '../../../../tools/cli/main.js';
+import { keepFlags, writeError } from '../../../../tools/cli/terminal.js';
 import {
   CLUSTER_COMMANDS,
   completeCommands,
+  RUN_SWITCHES,
   withNpx,
   wrapAroundCommands,
 } from '../../../../tools/client/cluster/suggestions.js';
@@ -79,4 +82,59 @@ it.each([
 
 it('does not end a command within a quoted argument', () => {
   expect(complete("Run: synkti tasks get a 'notes to self'")).toBe(`Run: synkti tasks get a 'notes to self' ${E}`);
+});
+
+it.each([
+  'synkti tasks cancel to and or rolls@',
+  'synkti tasks get a results.@',
+  "synkti tasks get a 'x -- y --endpoint z --local '@",
+  "synkti submit --env 'A=it'\\''s\n  synkti status'@ -- echo --local --endpoint x",
+  'synkti submit --workdir . \\\n    --wait@ -- true',
+  'synkti run@ --checkpoint . --git train.py --endpoint x --local',
+  'npx synkti run@ -- train.py --local',
+  'synkti tasks follow a@ && synkti tasks logs a@ | grep loss',
+  'synkti tasks logs a@ > log.txt',
+  'synkti down@   # deletes it',
+  'synkti down --local',
+  'synkti run --rehearse train.py',
+])('completes the line %j at each @, whatever precedes it', (line) => {
+  for (const before of ['Continue with', `The tasks' "odd`, 'Run:']) {
+    const text = (flags: string): string => `${before}\n  ${line.replaceAll('@', flags)}\nIt's done.`;
+    expect(complete(text(''))).toBe(text(` ${E}`));
+    expect(complete(text(` ${E}`))).toBe(text(` ${E}`));
+    expect(completeCommands(text(''), { local: true }, {}, ['synkti tasks'])).toBe(text(' --local'));
+  }
+});
+
+it('keeps --bucket for the commands that read history, and never combines it with --cluster', () => {
+  const list = '  synkti tasks list --bucket b';
+  expect(completeCommands(list, { cluster: 'web', region: 'r' }, {})).toBe(`${list} --region r`);
+  expect(completeCommands('  synkti tasks show a\n  synkti up', { bucket: 'b' }, {})).toBe(
+    '  synkti tasks show a --bucket b\n  synkti up',
+  );
+});
+
+it('knows which flags of run take no value', async () => {
+  const { options = [] } = (await programFor('run')).commands.find((one) => one.name() === 'run') ?? {};
+  expect(options.length).toBeGreaterThan(RUN_SWITCHES.length);
+  const wrong = options.filter(({ long = '', required }) => required === RUN_SWITCHES.includes(long.slice(2)));
+  expect(wrong.map(({ long }) => long)).toEqual([]);
+});
+
+it('completes each command line on stderr, but not the lines of a log', () => {
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => {
+    write.mockRestore();
+    keepFlags({});
+  });
+  keepFlags({ profile: 'lab' });
+  writeError('  | Run: synkti status\nTo see why:\n  synkti tasks show a\n');
+  expect(write).toHaveBeenCalledWith('  | Run: synkti status\nTo see why:\n  synkti tasks show a --profile lab\n');
+});
+
+it('wraps neither a command line nor a flag with a dot', () => {
+  const lines = ['Run:', '  synkti tasks cancel a b', '  synkti tasks retry a b', 'Then wait.'];
+  expect(wrap(lines.join('\n'), 12)).toEqual(lines);
+  expect(wrapAroundCommands(lines.join('\n'), 12)).toEqual(lines);
+  expect(wrap('Add --checkpoint . now', 16)).toEqual(['Add', '--checkpoint .', 'now']);
 });
