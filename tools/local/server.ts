@@ -122,7 +122,7 @@ async function listenAlone(server: Server, files: LocalFiles): Promise<boolean> 
     const host = isFresh(hostFile(files)) ? readFileSync(hostFile(files), 'utf8') : hostname();
     if (host !== hostname()) {
       throw new Error(
-        `The local cluster runs on ${host}, which has the same home folder. End it there: synkti down --local`,
+        `The local cluster runs on ${host}, which has the same home folder. End it there:\n  synkti down --local`,
       );
     }
     markHost(files);

@@ -19,7 +19,7 @@ export async function chooseSetup(
   if (!isObject(saved?.settings?.variables)) {
     writeFileSync(`${path}.new`, JSON.stringify(offered), { mode: 0o600, flush: true });
     renameSync(`${path}.new`, path);
-    const unknown = `Synkti 0.7.0 did not record the Python of the open tasks, so they continue with ${offered.python?.version ?? 'none'}. To cancel them: synkti down --local`;
+    const unknown = `Synkti 0.7.0 did not record the Python of the open tasks, so they continue with ${offered.python?.version ?? 'none'}. To cancel them:\n  synkti down --local`;
     return { ...offered, notes: hasOpenTasks ? [unknown] : [] };
   }
   // A laptop can be in another network by now.
@@ -32,7 +32,7 @@ export async function chooseSetup(
     saved.python === null || python !== null
       ? []
       : [
-          `The open tasks had Python ${saved.python.version} (${saved.python.path}), which is gone. They continue with ${offered.python?.version ?? 'none'}. To cancel them: synkti down --local`,
+          `The open tasks had Python ${saved.python.version} (${saved.python.path}), which is gone. They continue with ${offered.python?.version ?? 'none'}. To cancel them:\n  synkti down --local`,
         ];
   return { python: python ?? offered.python, settings: { ...saved.settings, variables }, notes };
 }

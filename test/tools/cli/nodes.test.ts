@@ -46,7 +46,7 @@ describe('exec', () => {
     expect(target(false, '3', 'i-0a', '--', 'df', '-h')).toEqual({ nodes: ['3', 'i-0a'], words: ['df', '-h'] });
     expect(target(false, '3', 'uptime')).toEqual({ nodes: ['3'], words: ['uptime'] });
     expect(target(true, '--', 'uptime')).toEqual({ nodes: [], words: ['uptime'] });
-    expect(() => target(false, '--', 'reboot')).toThrow('To use every node, add --all.');
+    expect(() => target(false, '--', 'reboot')).toThrow('add --all to use every node');
     expect(() => target(false, 'reboot')).toThrow('Enter a command after --');
     expect(() => target(true, '3', '--', 'reboot')).toThrow('Use either --all or the node 3');
   });
@@ -135,7 +135,7 @@ describe('logs', () => {
     const withTasks = { ...seen, spec: { ...seen.spec, workloads: [{ kind: 'tasks' } as never] } };
     expect(() => pickLogger('train-7', withTasks)).toThrow('\n  synkti tasks logs train-7');
     expect(() => pickLogger('9', withTasks)).toThrow(/its only slot is 0\.$/);
-    expect(() => pickLogger('train-7', seen)).toThrow(/to list the nodes\.$/);
+    expect(() => pickLogger('train-7', seen)).toThrow(/To list the nodes, run:\n {2}synkti status$/);
   });
 
   it('reads the latest lines first, and then only new lines', () => {
@@ -153,7 +153,7 @@ describe('logs', () => {
     expect(pickWorkload(spec('api', 'queue'), 'queue').name).toBe('queue');
     expect(() => pickWorkload(spec('api', 'queue'), true)).toThrow('Add one of these names to --workload: api, queue.');
     expect(() => pickWorkload(spec('api'), 'apj')).toThrow('has no workload "apj". Its workloads: api.');
-    expect(() => pickWorkload(spec('tasks'), true)).toThrow('use synkti tasks logs');
+    expect(() => pickWorkload(spec('tasks'), true)).toThrow('run:\n  synkti tasks logs ID');
   });
 
   it('reads the output of workloads and tasks in chunks', () => {

@@ -116,9 +116,9 @@ function addScale(command: Command): void {
       const { desired, forMs, auto } = request;
       const hasLimits = request.min !== null || request.max !== null;
       if (desired === null && !hasLimits && !auto)
-        throw new UserError('Enter a number of slots, for example: synkti scale 12');
+        throw new UserError('Enter a number of slots, for example:\n  synkti scale 12');
       if (desired === null && forMs !== null)
-        throw new UserError('--for needs a number of slots: synkti scale 12 --for 2h');
+        throw new UserError('--for needs a number of slots:\n  synkti scale 12 --for 2h');
       if (desired !== null && auto) throw new UserError('Use either a number of slots or --auto, not both.');
       const { limitsPlan, scalePlan } = await import('../../client/change/scale.js');
       await runAction('scale', flags, (cluster, view) =>

@@ -93,7 +93,9 @@ function chosen(flags: DrillFlags, count: number, view: ClusterView): readonly N
     const rows = pickNodes(flags.node, view);
     const wrong = rows.find((row) => !isTarget(row));
     if (wrong !== undefined && isLeaving(wrong))
-      throw new UserError(`${nodeText(wrong)} already drains. Select another node (see synkti status).`);
+      throw new UserError(
+        `${nodeText(wrong)} already drains. Select another node. To list the nodes, run:\n  synkti status`,
+      );
     if (wrong !== undefined)
       throw new UserError(`${nodeText(wrong)} is not a running spot node. FIS interrupts only spot nodes.`);
     if (rows.length > MAX_TARGETS)

@@ -69,7 +69,7 @@ export function register(program: Command): void {
     .addHelpText('after', ONE_EXAMPLES)
     .action(async (id: string, flags: OneFlags) => {
       if (!/^i-[0-9a-f]{1,17}(-[0-9a-z]{1,20})?$/.test(id)) {
-        throw new UserError(`Invalid ID "${id.slice(0, 60)}". To list incidents, run synkti incidents.`);
+        throw new UserError(`Invalid ID "${id.slice(0, 60)}". To list incidents, run:\n  synkti incidents`);
       }
       const onDemand = await onDemandPricesIn(flags);
       const { showIncident } = await import('./show.js');

@@ -51,7 +51,7 @@ export const showIncident = (
     const { incidents, unseen } = await readIncidents({ sinceMs: 0, limit: 10, id, onDemand });
     const [incident] = incidents;
     if (incident === undefined) {
-      throw new UserError(`Cluster "${name}" has no incident ${id}. To list incidents, run synkti incidents.`);
+      throw new UserError(`Cluster "${name}" has no incident ${id}. To list incidents, run:\n  synkti incidents`);
     }
     const nodes = new Set(incidents.map(({ instanceId }) => instanceId));
     if (nodes.size > 1) throw new UserError(`${id} matches several nodes: ${[...nodes].join(', ')}. Use a longer ID.`);

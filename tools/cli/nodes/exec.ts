@@ -21,7 +21,7 @@ arguments, credentials, or permissions.`;
 /** Matches what can name a task, but neither a slot nor an instance. */
 const TASK_NAME = /^(?!\d{1,5}$|i-)[a-z0-9][a-z0-9.-]{0,69}$/;
 
-const NO_COMMAND = 'Enter a command after --, for example: synkti exec 3 -- uptime';
+const NO_COMMAND = 'Enter a command after --, for example:\n  synkti exec 3 -- uptime';
 
 interface ExecFlags extends ClusterFlags {
   readonly all?: boolean;
@@ -70,14 +70,14 @@ export function readTarget(
   if (all && nodes.length > 0) throw new UserError(`Use either --all or the node ${nodes[0]?.slice(0, 60)}, not both.`);
   if (!all && nodes.length === 0) {
     throw new UserError(
-      'Name a node or a slot before the command, for example: synkti exec 3 -- uptime. To use every node, add --all.',
+      'Name a node or a slot before the command, or add --all to use every node. For example:\n  synkti exec 3 -- uptime',
     );
   }
   const task = nodes.find((name) => TASK_NAME.test(name));
   if (task !== undefined) {
     const line = words.map(shellWord).join(' ') || 'COMMAND';
     throw new UserError(
-      `${task} is not a node. To run a command in a task:\n  synkti tasks exec ${task} -- ${line}\n${words.length === 0 ? NO_COMMAND : 'To list the nodes: synkti status'}`,
+      `${task} is not a node. To run a command in a task:\n  synkti tasks exec ${task} -- ${line}\n${words.length === 0 ? NO_COMMAND : 'To list the nodes:\n  synkti status'}`,
     );
   }
   if (words.length === 0) throw new UserError(NO_COMMAND);

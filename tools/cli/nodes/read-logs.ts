@@ -97,7 +97,7 @@ async function run(
   }
   if (settings.follow && rows.length > MAX_FOLLOWED) {
     throw new UserError(
-      `Cannot follow ${rows.length} nodes. Name at most ${MAX_FOLLOWED}, for example: synkti logs 0 1 --follow`,
+      `Cannot follow ${rows.length} nodes. Name at most ${MAX_FOLLOWED}, for example:\n  synkti logs 0 1 --follow`,
     );
   }
   const sources = rows.map(
@@ -133,8 +133,8 @@ export function pickLogger(text: string, view: ClusterView): NodeRow {
     const hint =
       text.length === 19
         ? 'It has no final log, or the bucket has already deleted it.'
-        : 'For a terminated node, use the complete ID. To find it, run synkti incidents.';
-    throw new UserError(`${error.message} ${hint}`, { cause: error });
+        : 'For a terminated node, use the complete ID. To find it, run:\n  synkti incidents';
+    throw new UserError(`${error.message}\n${hint}`, { cause: error });
   }
 }
 
@@ -209,7 +209,9 @@ export function pickWorkload(
   const [only] = found;
   if (only !== undefined && found.length === 1) return only;
   if (services.length === 0) {
-    throw new UserError(`Cluster "${cluster}" runs only tasks. To show the output of a task, use synkti tasks logs.`);
+    throw new UserError(
+      `Cluster "${cluster}" runs only tasks. To show the output of a task, run:\n  synkti tasks logs ID`,
+    );
   }
   const names = withSidecars.map((one) => one.name).join(', ');
   throw new UserError(

@@ -56,7 +56,7 @@ export interface VerifyFlags extends SessionFlags {
 
 const SIGNALS = {
   first: 'stopping, and removing everything that was created. This takes some minutes.',
-  second: 'stopped immediately. To remove the rest, run: synkti verify-aws --clean-up',
+  second: 'stopped immediately. To remove the rest, run:\n  synkti verify-aws --clean-up',
 };
 
 /** @returns the exit code. @throws UserError, AwsFailure */

@@ -73,7 +73,7 @@ function strangerText(text: string, view: ClusterView, live: readonly NodeRow[])
   const ids = live.map(({ node }) => node.instanceId);
   const close = suggestion(shown, ids);
   if (close !== '') return `${shown} is not a node of cluster "${cluster}".${close}`;
-  return `${shown} is not a node of cluster "${cluster}". Run synkti status to list the nodes.`;
+  return `${shown} is not a node of cluster "${cluster}". To list the nodes, run:\n  synkti status`;
 }
 
 function heldBy(node: OpsNode, { slots }: ClusterView): string {

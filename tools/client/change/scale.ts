@@ -146,7 +146,7 @@ export function limitsPlan(
   const { name } = cluster;
   if (scaling === undefined) {
     throw new UserError(
-      `Cluster "${name}" has a fixed number of slots. Use synkti scale <slots>, or set scaling in its CDK app.`,
+      `Cluster "${name}" has a fixed number of slots. Set scaling in its CDK app, or change that number:\n  synkti scale SLOTS`,
     );
   }
   const limits = { min: min ?? scaling.min, max: max ?? scaling.max };

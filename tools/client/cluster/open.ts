@@ -189,7 +189,7 @@ async function onlyCluster(session: Session): Promise<string> {
   if (first === undefined) {
     await checkForLostSpec(session, null);
     throw new UserError(
-      `No cluster found in ${session.region}. Use --region to select the cluster's Region.\nTo create one for tasks, run: synkti up`,
+      `No cluster found in ${session.region}. Use --region to select the cluster's Region.\nTo create one for tasks, run:\n  synkti up`,
     );
   }
   if (names.length === 1) return first;

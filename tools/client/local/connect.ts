@@ -70,7 +70,7 @@ export async function openLocal({ submits, python: program, onNote }: LocalOptio
       if (reason(true) !== null) {
         local.close();
         throw new UserError(
-          `${reason(true)} It cannot change while tasks are open or another command uses it. Wait for them, or end it: synkti down --local`,
+          `${reason(true)} It cannot change while tasks are open or another command uses it. Wait for them, or end it:\n  synkti down --local`,
         );
       }
       onNote?.(`${difference} It restarts only when it is idle, so your tasks use what it has.`);

@@ -80,7 +80,7 @@ async function failureOf(session: Session): Promise<Error> {
 }
 
 export const withCommand = (denied: string): string =>
-  `${denied} To print all permissions that the command needs, run: synkti verify-aws --permissions`;
+  `${denied} To print all permissions that the command needs, run:\n  synkti verify-aws --permissions`;
 
 /**
  * Removes the stack, its instances and its objects. Idempotent, and also for runs that were killed.
@@ -106,7 +106,7 @@ export async function cleanUp(session: Session, pace: Pace): Promise<void> {
     if (state?.hasFailed === true) failures++;
     if (state !== null && (tookMs > CLEAN_UP_MS || failures > MAX_FAILURES)) {
       throw new AwsFailure(
-        `Something is left in ${session.region} (${state.left}). To remove it, run: synkti verify-aws --clean-up`,
+        `Something is left in ${session.region} (${state.left}). To remove it, run:\n  synkti verify-aws --clean-up`,
       );
     }
     await pause(state?.hasFailed === true ? pace.pollMs * AFTER_FAILURE : pace.pollMs, never);
