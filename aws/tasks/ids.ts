@@ -114,6 +114,7 @@ export function pickKnown(names: readonly string[], known: readonly TaskView[]):
 
 /**
  * Finds the runs that the names stand for: see {@link byName}.
+ * @param cluster its name, or the URL of a bucket without a cluster
  * @param otherIds the IDs of further tasks, for a suggestion
  * @throws UserError if a task does not exist
  */
@@ -129,7 +130,8 @@ export function pick(
   const ids = [...new Set([...known.map(({ id }) => id), ...otherIds])];
   // The key of an unreadable object can have this very ID.
   const others = ids.filter((id) => id !== first);
-  const hint = ids.length === 0 ? ' The cluster has no tasks.' : suggestion(first, others);
+  const isBucket = cluster.startsWith('s3://');
+  const hint = ids.length === 0 ? ` The ${isBucket ? 'bucket' : 'cluster'} has no tasks.` : suggestion(first, others);
   const what = unknown.length === 1 ? `no task "${first.slice(0, 80)}"` : `no tasks ${several(unknown)}`;
-  throw new UserError(`Cluster "${cluster}" has ${what}.${hint}`);
+  throw new UserError(`${isBucket ? 'Bucket' : 'Cluster'} "${cluster}" has ${what}.${hint}`);
 }

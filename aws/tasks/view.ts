@@ -37,6 +37,8 @@ export interface TaskView {
   readonly blocked?: Blockage;
   /** This is present if two different tasks have had this ID and run: see {@link withReusedIds}. */
   readonly isIdReused?: true;
+  /** This is present if the task counts as canceled because its cluster was deleted before it ended. */
+  readonly isAbandoned?: true;
 }
 
 /** Says the state after a task's name: `is running`, or `has failed`. */

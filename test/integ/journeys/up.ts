@@ -95,8 +95,10 @@ async function upRunDown(user: User): Promise<void> {
 
   const named = new RegExp(`${ACCOUNT_ID}, Region us-east-1[\\s\\S]*no open tasks[\\s\\S]*Deleted`);
   const deleted = shows(user, 'synkti down --yes', named, 'down names the account, and deletes the cluster');
-  const [download, remove] = deleted.match(/aws s3 .*/g) ?? [];
-  shows(user, `${download} && grep -rh half synkti-results/default`, /second half/, 'the bucket has kept the result');
+  const [list, , , get, remove] = deleted.match(/(synkti tasks|aws s3) .*/g) ?? [];
+  const [id] = /^train-\S+/m.exec(shows(user, `${list}`, /^train-\S+ +done/m, 'the bucket has kept the history')) ?? [];
+  const download = get?.replace(' ID ', ` ${id} kept `);
+  shows(user, `${download} && cat kept/model.txt`, /second half/, 'the bucket has kept the result');
   shows(user, `${remove}`, /remove_bucket/, 'the printed command deletes the bucket');
   const nodes = 'Name=tag:synkti:cluster,Values=default Name=instance-state-name,Values=pending,running';
   shows(user, `aws ec2 describe-instances --filters ${nodes}`, /"Reservations": \[\]/, 'no node is left');

@@ -17,7 +17,7 @@ import { stoppable } from '../signals.js';
 import { writeError } from '../terminal.js';
 import { carriedLines } from './follow.js';
 import { byIndex } from './list.js';
-import type { Place } from './place.js';
+import type { Records } from './place.js';
 import { startProgress } from './progress.js';
 import { credentialsNote, keptAdvice, leftOutNote } from './stored-files.js';
 
@@ -31,7 +31,7 @@ export interface GetFlags {
 }
 
 /** @returns the exit code. @throws UserError, AwsFailure */
-export async function get(place: Place, operands: readonly string[], flags: GetFlags): Promise<number> {
+export async function get(place: Records, operands: readonly string[], flags: GetFlags): Promise<number> {
   const { session, cluster } = place;
   const [name = '', folder = name] = operands;
   const asked = flags.checkpoint === true ? 'checkpoint' : flags.kept || flags.failed ? 'kept files' : null;
@@ -42,8 +42,19 @@ export async function get(place: Place, operands: readonly string[], flags: GetF
   const staysHere = what === 'kept files' && operands.length === 1 && !existsSync(folder);
   const client = await session.client('s3');
   const progress = startProgress(`Downloading ${name}`);
-  const waiting = { leaseMs: tasksOf(place.spec).leaseMs, onWait: (text: string) => writeError(`${text}\n`) };
-  const options = { ...place, client, name, folder, what, waiting, force: flags.force === true } as const;
+  const waiting = place.spec && {
+    leaseMs: tasksOf(place.spec).leaseMs,
+    onWait: (text: string) => writeError(`${text}\n`),
+  };
+  const options = {
+    ...place,
+    client,
+    name,
+    folder,
+    what,
+    ...(waiting && { waiting }),
+    force: flags.force === true,
+  } as const;
   const both = await stoppable((signal) =>
     getWithRescued({ ...options, signal, onProgress: progress.update }).catch((error: unknown) => {
       if (signal.aborted) return null;

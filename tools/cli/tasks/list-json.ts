@@ -5,7 +5,7 @@ import type { QueueStore } from '../../../aws/tasks/store.js';
 import { endedMs, nodeOf, type TaskView } from '../../../aws/tasks/view.js';
 import { visible } from '../../../core/text/printable.js';
 import { MIB } from '../../../core/units.js';
-import { failureCause } from '../../client/tasks/failure.js';
+import { endCause } from '../../client/tasks/failure.js';
 import { leftBehindBy } from '../../client/tasks/left-behind.js';
 import { type TaskWithResult, withResults } from '../../client/tasks/results.js';
 import { writeWhole } from '../terminal.js';
@@ -57,7 +57,7 @@ const listJson = (task: TaskWithResult, bucket: string): object => ({
   endedMs: endedMs(task),
   array: task.array,
   leftBehind: leftBehindBy(task.lease, task.spec) ?? undefined,
-  cause: failureCause(task.lease),
+  cause: endCause(task),
   outputUri: outputUriOf(bucket, task.lease),
   unchangedOutput: task.lease?.output?.unchanged ?? null,
 });

@@ -8,7 +8,7 @@ import { splitMemberId } from '../../../core/tasks/queue/arrays/member-id.js';
 import { columns, countText, several, showPercent, showSpan, wrap } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
-import { failureCause } from '../../client/tasks/failure.js';
+import { endCause } from '../../client/tasks/failure.js';
 import type { ResultRow } from '../../client/tasks/results.js';
 import type { Colors } from '../flags.js';
 import { withResultColumns } from './result-columns.js';
@@ -190,7 +190,7 @@ function row(tasks: readonly TaskView[], nowMs: number): string[] {
   }
   const { lease } = task;
   const attempts = lease?.attempts.length ?? 0;
-  const cause = task.blocked === undefined ? failureCause(lease) : blockageNote(task.blocked);
+  const cause = task.blocked === undefined ? endCause(task) : blockageNote(task.blocked);
   return [
     nameOf(task),
     task.overdue

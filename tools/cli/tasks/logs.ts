@@ -105,6 +105,9 @@ export async function writeLogs(
 const hasRun = ({ lease }: TaskView): boolean => (lease?.attempts.length ?? 0) > 0;
 
 function whyEmpty(task: TaskView): string {
+  if (task.isAbandoned) {
+    return `Task "${task.id}" had ${hasRun(task) ? 'uploaded no log' : 'not started'} when its cluster was deleted.`;
+  }
   if (!hasRun(task)) return `Task "${task.id}" has no log because it has not run yet.`;
   if (isFinal(task.state)) return `Task "${task.id}" wrote nothing.`;
   return `Task "${task.id}" runs on ${task.lease?.attempts.at(-1)?.instanceId}, which has sent no output yet.`;

@@ -1,9 +1,13 @@
 import type { Spec } from '../../../core/spec/spec.js';
-import type { TaskQueue } from '../../client/tasks/named-tasks.js';
+import type { BucketQueue } from '../../client/tasks/kept-bucket.js';
 import type { CommandSession } from '../session.js';
 
-/** What each subcommand of `synkti tasks` works on. */
-export interface Place extends TaskQueue {
+/** What the subcommands of `synkti tasks` work on that only read the bucket. */
+export interface Records extends BucketQueue {
   readonly session: CommandSession;
+}
+
+/** What the subcommands work on that need a cluster. */
+export interface Place extends Records {
   readonly spec: Spec;
 }

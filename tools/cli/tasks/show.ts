@@ -18,7 +18,7 @@ import { printable } from '../../../core/text/printable.js';
 import { SECOND_MS } from '../../../core/units.js';
 import { wrapAroundCommands } from '../../client/cluster/suggestions.js';
 import { type Cost, dollarText } from '../../client/tasks/cost.js';
-import { failureCause } from '../../client/tasks/failure.js';
+import { endCause, failureCause } from '../../client/tasks/failure.js';
 import { type Kept, keptCommand, runName } from '../../client/tasks/kept-files.js';
 import { leftBehindBy, leftBehindText, rescueCommand } from '../../client/tasks/left-behind.js';
 import type { NoticeWarning } from '../../client/tasks/notice-warning.js';
@@ -36,6 +36,8 @@ export type Fact = [name: string, text: string, kind?: 'literal'];
 
 export interface ShowOptions {
   readonly width?: number;
+  /** If this is false, the task cannot be retried. */
+  readonly hasCluster?: boolean;
   /** The newer work, and how to run a fix. */
   readonly next?: readonly Fact[];
   /** Completes the commands in a text. */
@@ -81,7 +83,8 @@ export function showText(
   if (lease?.realRun !== undefined) facts.push(['Real run', realRunText(lease.realRun)]);
   facts.push(...usageFacts(attempts, spec, nowMs));
   if (spec !== null) facts.push(...settingFacts(spec, nowMs));
-  if (failureCause(lease) === 'out of memory') facts.push(['Fix', `synkti tasks retry ${task.id} --memory SIZE`]);
+  if (failureCause(lease) === 'out of memory' && options.hasCluster !== false)
+    facts.push(['Fix', `synkti tasks retry ${task.id} --memory SIZE`]);
   if (failureCause(lease) === 'probably out of disk')
     facts.push(['Fix', 'Submit it again with --disk, or a larger one.']);
   // A printed result is in the last lines of the log.
@@ -155,7 +158,8 @@ const signalFacts = (attempts: readonly Attempt[]): Fact[] =>
     .slice(-3)
     .map((text, index): Fact => [index === 0 ? 'SIGUSR1' : '', printable(text.replace(/\s+/g, ' ')), 'literal']);
 
-function endOf({ state, lease }: TaskView): string {
+function endOf({ state, lease, isAbandoned }: TaskView): string {
+  if (isAbandoned) return ': its cluster was deleted before it finished';
   const last = lease?.attempts.at(-1);
   if (state !== 'failed' || last === undefined) return '';
   const reasons = [failureCause(lease) ?? [], last.exitCode === null ? [] : `exit code ${last.exitCode}`].flat();
@@ -269,7 +273,7 @@ export const showJson = (task: TaskView, spec: TaskSpec | null, cost: Cost, buck
   costUsd: cost.usd,
   costWithout: cost.without,
   redoneMs: (task.lease?.attempts ?? []).reduce((sum, { redoneMs }) => sum + redoneMs, 0),
-  cause: failureCause(task.lease),
+  cause: endCause(task),
   outputUri: outputUriOf(bucket, task.lease),
   unchangedOutput: task.lease?.output?.unchanged ?? null,
   spec,

@@ -15,7 +15,7 @@ import { type Kept, keptCommand, mayHaveKeptFiles, runName } from '../../client/
 import { leftBehindNote } from '../../client/tasks/left-behind.js';
 import { terminalWidth } from '../table.js';
 import { writeError } from '../terminal.js';
-import type { Place } from './place.js';
+import type { Records } from './place.js';
 
 type Suggest = (text: string) => string;
 
@@ -26,7 +26,7 @@ export const keptJson = (kept: Kept | undefined): object | null =>
 
 const paragraph = (text: string): string => `${wrap(printable(text), Math.min(terminalWidth(), 100)).join('\n')}\n`;
 
-export async function warnOfLeftFiles({ store, session }: Place, tasks: readonly TaskView[]): Promise<void> {
+export async function warnOfLeftFiles({ store, session }: Records, tasks: readonly TaskView[]): Promise<void> {
   writeError(session.suggest(await leftBehindNote(store, tasks)));
 }
 

@@ -2,7 +2,6 @@ import { type Command, Option } from 'commander';
 import { specOf } from '../../../aws/tasks/end.js';
 import { ExactJson } from '../../../aws/tasks/exact-json.js';
 import { withKeptSave } from '../../../aws/tasks/kept.js';
-import type { QueueReader, Snapshot } from '../../../aws/tasks/reader.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { suggestion } from '../../../core/text/nearest.js';
 import { visible } from '../../../core/text/printable.js';
@@ -15,14 +14,14 @@ import { costOf } from '../../client/tasks/cost.js';
 import { sampleKept } from '../../client/tasks/kept-files.js';
 import { leftBehindBy } from '../../client/tasks/left-behind.js';
 import { missingModuleAdvice } from '../../client/tasks/missing-module.js';
-import { type FindOptions, findTasks } from '../../client/tasks/named-tasks.js';
+import { findTasks } from '../../client/tasks/named-tasks.js';
 import { readNotes } from '../../client/tasks/notes.js';
 import { readLastSave, readNoticeWarning } from '../../client/tasks/notice-fit.js';
 import { withReportedUsage } from '../../client/tasks/reported-usage.js';
-import { readResult, readResultRows } from '../../client/tasks/results.js';
+import { readResult } from '../../client/tasks/results.js';
 import { totalUsage } from '../../client/tasks/total-usage.js';
 import { readWaitReason } from '../../client/tasks/waiting.js';
-import { addClusterOptions, addPriceOptions, type ClusterFlags, onDemandPricesIn, type PriceFlags } from '../flags.js';
+import { addClusterOptions, addPriceOptions, onDemandPricesIn, type PriceFlags } from '../flags.js';
 import { withSession } from '../session.js';
 import { stoppable } from '../signals.js';
 import { terminalWidth } from '../table.js';
@@ -35,11 +34,13 @@ import { carriedLines, endText, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
 import { type GetFlags, get } from './get.js';
 import { checkLiveFlags, getLive } from './get-live.js';
+import { BUCKET_OPTION, type BucketFlags, checkBucketFlags, withBucket } from './history.js';
 import { jsonLines } from './json-lines.js';
-import { inIndexOrder, inOrder, listText, readStates, tasksWithLines, unknownText } from './list.js';
+import { readStates } from './list.js';
+import { finding, type ListFlags, list, look } from './list-command.js';
 import { writeTasksJson } from './list-json.js';
 import { writeLog, writeLogs, writeSetupLog } from './logs.js';
-import type { Place } from './place.js';
+import type { Place, Records } from './place.js';
 import { type RetryFlags, readMemory, retry } from './retry.js';
 import { showJson, showText } from './show.js';
 import { arrayJson, arrayText } from './show-array.js';
@@ -57,12 +58,13 @@ export function register(program: Command): void {
       'Lists the tasks of a cluster. Subcommands show, follow, cancel, and retry them, and download their files.',
     )
     .option('--state <states>', 'Only these states: waiting, running, done, failed, canceled (separated by commas).')
-    .option('--all', 'List all tasks, not only the first 50.');
+    .option('--all', 'List all tasks, not only the first 50.')
+    .option(...BUCKET_OPTION);
   addClusterOptions(tasks)
     .usage('[options] [command]')
     .argument('[words...]')
     .addHelpText('after', EXAMPLES.tasks)
-    .action(act(list));
+    .action(act(list, list));
   addClusterOptions(
     tasks
       .command('list')
@@ -73,16 +75,18 @@ export function register(program: Command): void {
       )
       .option(...IGNORE_UNKNOWN)
       .option('--state <states>', 'Only these states.')
-      .option('--all', 'List all tasks, not only the first 50.'),
-  ).action(act(list));
+      .option('--all', 'List all tasks, not only the first 50.')
+      .option(...BUCKET_OPTION),
+  ).action(act(list, list));
   addClusterOptions(
     addPriceOptions(
       tasks
         .command('show')
         .description('Show why a task waits, what it used and cost, and its last log lines.')
-        .argument('<id>', 'ID of a task, or of an array for its sums and its failed tasks.'),
+        .argument('<id>', 'ID of a task, or of an array for its sums and its failed tasks.')
+        .option(...BUCKET_OPTION),
     ),
-  ).action(act(show));
+  ).action(act(show, show));
   addClusterOptions(
     tasks
       .command('follow')
@@ -118,8 +122,9 @@ export function register(program: Command): void {
       .addOption(new Option('--setup', 'Show the output of the setup instead.').conflicts('follow'))
       .option('--execution <number>', 'Number of an execution, from tasks show (default: the last).')
       // This is the name of --execution in earlier releases.
-      .addOption(new Option('--fence <number>').hideHelp().conflicts('execution')),
-  ).action(act(logs));
+      .addOption(new Option('--fence <number>').hideHelp().conflicts('execution'))
+      .option(...BUCKET_OPTION),
+  ).action(act(logs, logs));
   addInsideCommands(tasks);
   for (const command of tasks.commands) {
     const name = command.name() as keyof typeof EXAMPLES;
@@ -152,8 +157,9 @@ function addInsideCommands(tasks: Command): void {
       .addOption(choice('--failed', 'The same as --kept.'))
       .addOption(choice('--live <path>', 'Download a file or folder of a running task.', 'kept', 'failed'))
       .option('-f, --follow', 'With --live: keep the copy current until the task ends.')
-      .option('--force', 'Replace existing files that differ.'),
-  ).action(act((place, ids, flags) => (flags.live === undefined ? get : getLive)(place, ids, flags)));
+      .option('--force', 'Replace existing files that differ.')
+      .option(...BUCKET_OPTION),
+  ).action(act((place, ids, flags) => (flags.live === undefined ? get : getLive)(place, ids, flags), get));
   addClusterOptions(
     tasks
       .command('clean')
@@ -163,10 +169,7 @@ function addInsideCommands(tasks: Command): void {
   ).action(act(async (place, _, flags) => clean(place, await look(place.reader), flags)));
 }
 
-interface Flags extends ClusterFlags, CleanFlags, ExecFlags, GetFlags, PriceFlags, RetryFlags {
-  readonly state?: string;
-  readonly all?: boolean;
-  readonly ignoreUnknown?: boolean;
+interface Flags extends BucketFlags, CleanFlags, ExecFlags, GetFlags, ListFlags, PriceFlags, RetryFlags {
   readonly interval?: string;
   readonly execution?: string;
   readonly fence?: string;
@@ -174,15 +177,20 @@ interface Flags extends ClusterFlags, CleanFlags, ExecFlags, GetFlags, PriceFlag
   readonly keepFiles?: boolean;
 }
 
-/** Merges options before the subcommand, as in `synkti tasks --cluster x show y`. */
+type Work<Where> = (place: Where, ids: readonly string[], flags: Flags) => Promise<number>;
+
+/** Merges options before the subcommand, as in `synkti tasks --cluster x show y`. @param inBucket serves `--bucket` */
 const act =
-  (work: (place: Place, ids: readonly string[], flags: Flags) => Promise<number>) =>
+  (work: Work<Place>, inBucket?: Work<Records>) =>
   async (...given: unknown[]): Promise<void> => {
     const command = given.at(-1) as Command;
     const flags = command.optsWithGlobals() as Flags;
     checkFlags(flags, command);
     if (command.name() === 'tasks') refuseWords(command);
     process.exitCode = await withSession(flags, async (session) => {
+      if (flags.bucket !== undefined && inBucket !== undefined) {
+        return withBucket(session, flags.bucket, (records) => inBucket(records, command.args, flags));
+      }
       const cluster = await openCluster(flags, session, { needsSize: false });
       return await work(
         { session, cluster: cluster.name, spec: cluster.spec, ...(await cluster.tasks()) },
@@ -216,6 +224,7 @@ function readExecution({ execution, fence, follow: follows }: Flags): number | n
 function checkFlags(flags: Flags, command: Command): void {
   const { state, interval, memory } = flags;
   if (memory !== undefined) readMemory(memory);
+  checkBucketFlags(flags, command.name());
   readStates(state);
   if (interval !== undefined) readDuration(interval, '--interval', 1_000, 3_600_000);
   readExecution(flags);
@@ -227,40 +236,11 @@ function checkFlags(flags: Flags, command: Command): void {
 const write = writeOut;
 const writeJson = (value: object): void => write(`${ExactJson.stringify({ format: 1, ...value }, 2)}\n`);
 
-const onProblem = (problem: string): void => writeError(`synkti: ${problem}\n`);
-const finding = ({ ignoreUnknown }: Flags): FindOptions => ({ ignoreUnknown, onProblem });
-
-async function look(reader: QueueReader): Promise<Snapshot> {
-  const snapshot = await reader.read();
-  snapshot.problems.forEach(onProblem);
-  return snapshot;
-}
-
-async function list(place: Place, ids: readonly string[], flags: Flags): Promise<number> {
-  const { session, cluster, store, reader } = place;
-  const named = ids.length === 0 ? null : await findTasks(place, ids, finding(flags));
-  const { nowMs, tasks: all } = named?.snapshot ?? (await look(reader));
-  const tasks = named === null ? inOrder(all) : inIndexOrder(named.tasks);
-  const states = readStates(flags.state);
-  const shown = tasks.filter(({ state }) => states === null || states.has(state));
-  if (session.json) await writeTasksJson(store, { cluster, nowMs, tasks: shown, unknown: named?.unknown });
-  else if (named === null || tasks.length > 0) {
-    const [listed, listsAll, unfoldsSweeps] = [{ tasks, nowMs }, flags.all === true, named !== null];
-    const results = await readResultRows(store, tasksWithLines(listed, shown, listsAll, unfoldsSweeps));
-    // A pipe has no width unless COLUMNS sets one, so that a program that reads the table gets all of its columns.
-    const hasWidth = process.stdout.isTTY === true || process.env.COLUMNS !== undefined;
-    const options = { unfoldsSweeps, results, ...(hasWidth && { width: terminalWidth() }) };
-    write(session.suggest(listText(cluster, listed, shown, listsAll, session.colors, options)));
-  }
-  if (!session.json) write(unknownText(named?.unknown ?? []));
-  await warnOfLeftFiles(place, shown);
-  return 0;
-}
-
 const asParagraph = (text: string): string => (text === '' ? '' : `\n${text}`);
 
-async function show(place: Place, ids: readonly string[], flags: Flags): Promise<number> {
+async function show(place: Records, ids: readonly string[], flags: Flags): Promise<number> {
   const { session, store } = place;
+  const live = place.spec && { ...place, spec: place.spec };
   const prices = await onDemandPricesIn(flags);
   const { tasks: picked, snapshot } = await findTasks(place, ids, finding(flags));
   const { nowMs } = snapshot;
@@ -275,11 +255,12 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
   const spec = await specOf(store, task);
   const [cost, waiting] = await Promise.all([
     costOf(session, attempts, nowMs, prices),
-    readWaitReason(place, task, spec),
+    live && readWaitReason(live, task, spec),
   ]);
   const shown = id === null ? [task] : picked;
-  const { continuedBy, facts: next } = await readNextStep(place, id ?? task.id, shown, spec);
-  const options = { width: terminalWidth(), suggest: session.suggest, waiting, next };
+  const { continuedBy, facts } = await readNextStep(place, id ?? task.id, shown, spec);
+  const next = facts.filter(([label]) => live !== null || label !== 'Next');
+  const options = { width: terminalWidth(), suggest: session.suggest, waiting, next, hasCluster: live !== null };
   const kept = await sampleKept(store, shown);
   const exposures = await withoutDeleted(store, exposuresIn(shown, kept));
   const credentials = exposures.map((one) => ({ id: one.task.id, ...one.credentials }));
@@ -293,7 +274,7 @@ async function show(place: Place, ids: readonly string[], flags: Flags): Promise
     return 0;
   }
   const lastSave = await readLastSave(store, task, spec);
-  const noticeWarning = await readNoticeWarning(place, task, spec, lastSave);
+  const noticeWarning = live && (await readNoticeWarning(live, task, spec, lastSave));
   const usage = totalUsage(attempts, nowMs);
   const notes = await readNotes(store, task);
   const { result, resultProblem } = await readResult(store, task);
@@ -345,7 +326,7 @@ async function followTasks(place: Place, ids: readonly string[], flags: Flags): 
   return notDone === '' ? 0 : 1;
 }
 
-async function logs(place: Place, ids: readonly string[], flags: Flags): Promise<number> {
+async function logs(place: Records, ids: readonly string[], flags: Flags): Promise<number> {
   const { session, store, reader } = place;
   const { tasks } = await findTasks(place, ids, finding(flags));
   const [task] = tasks;

@@ -1,5 +1,4 @@
 /** `synkti down`: deletes the stack of `up`, and says what stays. */
-import { OUTPUTS } from '../../../core/tasks/queue/keys.js';
 import { countText, several } from '../../../core/text/format.js';
 import { clusterNameIn } from '../../client/cluster/open.js';
 import { readIdentity } from '../../client/doctor/gather.js';
@@ -9,6 +8,7 @@ import { readOpenTasks, requireUpStack } from '../../client/up/stack.js';
 import type { ClusterFlags } from '../flags.js';
 import { type CommandSession, printResult, withSession } from '../session.js';
 import { stoppable } from '../signals.js';
+import { historyCommands } from '../tasks/history.js';
 import { agrees, placeText, tell } from './dialog.js';
 
 export interface DownFlags extends ClusterFlags {
@@ -24,7 +24,8 @@ export const down = (flags: DownFlags): Promise<number> =>
     const bucket = await keptBucket(session, found);
     tell(session, `The cluster "${cluster}" is in ${placeText(session, account)}.`);
     const openTasks = await tellOpenTasks(session, cluster);
-    if (bucket !== null) tell(session, 'Its bucket stays, with the results and checkpoints of tasks.');
+    if (bucket !== null)
+      tell(session, 'Its bucket stays, with the history, logs, results, and checkpoints of its tasks.');
     return stoppable(async (signal) => {
       if (flags.yes !== true && !(await agrees(session, 'Delete the cluster?', signal)))
         return signal.aborted ? 130 : 1;
@@ -56,11 +57,15 @@ async function tellOpenTasks(session: CommandSession, cluster: string): Promise<
   }
 }
 
-const keptLines = (cluster: string, bucket: string, { region, suggest }: CommandSession): string[] => [
+/** `up` has no flag for `taskRetention`, so its buckets have the default of lib/tasks.ts. */
+const keptLines = (cluster: string, bucket: string, session: CommandSession): string[] => [
   '',
-  'You pay for its bucket until you delete it. To download the results:',
-  `  ${suggest(`aws s3 sync s3://${bucket}/${OUTPUTS} synkti-results/${cluster} --region ${region}`)}`,
-  'To delete the bucket, with all results and checkpoints:',
-  `  ${suggest(`aws s3 rb --force s3://${bucket} --region ${region}`)}`,
+  'You can still list its tasks, read their logs, and download their results:',
+  historyCommands(session, bucket),
+  'Records, logs, and results expire after 90 days. Checkpoints do not expire.',
+  '',
+  'You pay for the bucket until you delete it. It holds the only copy of your',
+  'results tables, logs, and files, so save what you need before you run:',
+  `  ${session.suggest(`aws s3 rb --force s3://${bucket} --region ${session.region}`)}`,
   `Secrets that you have set stay in Secrets Manager, under synkti/${cluster}/tasks/.`,
 ];

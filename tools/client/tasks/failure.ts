@@ -1,4 +1,6 @@
 /** Names the cause of a failure that the exit code does not explain. A lease has it only as a line of its tail. */
+
+import type { TaskView } from '../../../aws/tasks/view.js';
 import type { Lease } from '../../../core/tasks/queue/task.js';
 
 /**
@@ -54,3 +56,7 @@ export function failureCause(lease: Lease | null): string | null {
   }
   return null;
 }
+
+/** Also names the cause of an end that no lease has recorded. */
+export const endCause = ({ isAbandoned, lease }: TaskView): string | null =>
+  isAbandoned ? 'cluster deleted' : failureCause(lease);

@@ -1,0 +1,57 @@
+/** `synkti tasks --bucket`: reads tasks after their cluster has been deleted. */
+import { wrap } from '../../../core/text/format.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { openBucket, readBucketName } from '../../client/tasks/kept-bucket.js';
+import type { ClusterFlags } from '../flags.js';
+import type { CommandSession } from '../session.js';
+import { writeError } from '../terminal.js';
+import type { Records } from './place.js';
+
+export interface BucketFlags extends ClusterFlags {
+  readonly bucket?: string;
+  readonly follow?: boolean;
+  readonly live?: string;
+}
+
+export const BUCKET_OPTION = [
+  '--bucket <name>',
+  'Read tasks from the bucket that a deleted cluster has left.',
+] as const;
+
+/** @throws UserError */
+export function checkBucketFlags(flags: BucketFlags, subcommand: string): void {
+  if (flags.bucket === undefined) return;
+  readBucketName(flags.bucket);
+  if (!['tasks', 'list', 'show', 'logs', 'get'].includes(subcommand)) {
+    throw new UserError(`"tasks ${subcommand}" needs a cluster. --bucket works only with list, show, logs, and get.`);
+  }
+  const other = (['cluster', 'local', 'live', 'follow'] as const).find((name) => flags[name] !== undefined);
+  if (other === undefined) return;
+  throw new UserError(`--bucket reads stored tasks without a cluster, so it cannot be combined with --${other}.`);
+}
+
+/** Returns the commands that read a bucket, each on its own line. */
+export function historyCommands({ region, suggest }: CommandSession, bucket: string, id = 'ID'): string {
+  const commands = ['list', `show ${id}`, `logs ${id}`, `get ${id}`];
+  const lines = commands.map((words) => `  synkti tasks ${words} --bucket ${bucket} --region ${region}`);
+  return suggest(lines.join('\n')).replace(/ --cluster \S+/g, '');
+}
+
+/** Runs a subcommand on a bucket. The commands that it suggests, also in errors, read the same bucket. */
+export async function withBucket(
+  session: CommandSession,
+  name: string,
+  work: (records: Records) => Promise<number>,
+): Promise<number> {
+  const bucket = readBucketName(name);
+  const queue = await openBucket(session, bucket, (text) => writeError(`${wrap(`Note: ${text}`, 80).join('\n')}\n`));
+  const flag = queue.spec === null ? `--bucket ${bucket}` : `--cluster ${queue.cluster}`;
+  const addBucket = (text: string): string =>
+    text.replace(/(?<=^ *|: )synkti tasks [a-z]+\b(?!.* --(bucket|cluster) )/gm, `$& ${flag}`);
+  try {
+    return await work({ ...queue, session: { ...session, suggest: (text) => session.suggest(addBucket(text)) } });
+  } catch (error) {
+    if (error instanceof Error) error.message = addBucket(error.message);
+    throw error;
+  }
+}

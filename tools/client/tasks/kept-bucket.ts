@@ -1,0 +1,91 @@
+/**
+ * Reads tasks from a bucket alone. Records, logs, and files all lie under `tasks/`, and deleting a cluster touches none of
+ * them. Nothing in the bucket says that its cluster is gone, so that is concluded from the clusters that exist.
+ */
+import { classify } from '../../../aws/errors.js';
+import { inParallel } from '../../../aws/parallel.js';
+import { type QueueReader, queueReader } from '../../../aws/tasks/reader.js';
+import { tasksOf } from '../../../aws/tasks/room.js';
+import { type QueueStore, queueStore } from '../../../aws/tasks/store.js';
+import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
+import type { Spec } from '../../../core/spec/spec.js';
+import { LEASES, leaseKey, TASKS } from '../../../core/tasks/queue/keys.js';
+import { show } from '../../../core/text/format.js';
+import { UserError } from '../../../core/text/user-error.js';
+import { wallMs } from '../../../core/time.js';
+import type { Session } from '../account/session.js';
+import { findCluster, listClusters } from '../cluster/open.js';
+import type { TaskQueue } from './named-tasks.js';
+
+export interface BucketQueue extends TaskQueue {
+  /** This is null if no cluster was found for the bucket. `cluster` is then the bucket's URL. */
+  readonly spec: Spec | null;
+}
+
+/** @throws UserError */
+export function readBucketName(text: string): string {
+  const [, name] = /^(?:s3:\/\/)?([a-z0-9][a-z0-9.-]{1,61}[a-z0-9])\/?$/.exec(text) ?? [];
+  if (name !== undefined) return name;
+  throw new UserError(`Invalid --bucket ${show(text)}. Use the name of the cluster's bucket, without a path.`);
+}
+
+/** It never writes to the bucket. @param onNote is called once if some tasks have no recorded end. @throws UserError */
+export async function openBucket(
+  session: Session,
+  bucket: string,
+  onNote: (text: string) => void,
+): Promise<BucketQueue> {
+  const store = queueStore(await session.client('s3'), bucket);
+  await requireBucket(session, store);
+  const owner = await findOwner(session, bucket).catch((error: unknown) => session.explain(error));
+  if (owner !== null && !(owner instanceof Error)) {
+    return { cluster: owner.cluster, spec: owner, store, reader: queueReader(store, tasksOf(owner).leaseMs) };
+  }
+  const note =
+    owner === null
+      ? `no cluster of this account in ${session.region} uses this bucket, so tasks that had not finished are shown as canceled.`
+      : `unfinished tasks are shown in their last recorded state, because Synkti cannot check whether their cluster still exists. ${owner.message}`;
+  const plain = queueReader(store, Number.POSITIVE_INFINITY);
+  let isNoted = false;
+  const read: QueueReader['read'] = async (names) => {
+    const snapshot = await plain.read(names);
+    if (snapshot.tasks.every(({ state }) => isFinal(state))) return snapshot;
+    if (!isNoted) onNote(note);
+    isNoted = true;
+    const renewals = new Map((await store.list(LEASES)).entries.map(({ key, modifiedMs }) => [key, modifiedMs]));
+    const tasks = snapshot.tasks.map((task): TaskView => {
+      if (isFinal(task.state)) return task;
+      const { blocked: _, ...last } = untilRenewal(task, renewals.get(leaseKey(task)) ?? 0);
+      return owner === null ? { ...last, state: 'canceled', isAbandoned: true } : last;
+    });
+    return { ...snapshot, tasks };
+  };
+  return { cluster: `s3://${bucket}`, spec: null, store, reader: { ...plain, read } };
+}
+
+async function requireBucket({ region }: Session, store: QueueStore): Promise<void> {
+  await store.listSome(TASKS, { pages: 1 }).catch((error: unknown) => {
+    if (!['NoSuchBucket', 'PermanentRedirect'].includes(classify(error).code)) throw error;
+    throw new UserError(
+      `There is no bucket "${store.bucket}" in ${region}. Check its name, or use --region to select its Region.`,
+      { cause: error },
+    );
+  });
+}
+
+async function findOwner(session: Session, bucket: string): Promise<Spec | null> {
+  const clusters = await inParallel(await listClusters(session), (cluster) =>
+    findCluster(session, { cluster }, { needsSize: false }),
+  );
+  return clusters.find(({ spec }) => spec.bucket === bucket)?.spec ?? null;
+}
+
+/** Ends the last execution at its last sign of life. Otherwise, its duration and its cost would grow forever. */
+function untilRenewal(task: TaskView, renewedMs: number): TaskView {
+  if (task.lease === null) return task;
+  const attempts = task.lease.attempts.map((one) => ({
+    ...one,
+    endedMs: one.endedMs ?? wallMs(Math.max(one.startedMs, renewedMs)),
+  }));
+  return { ...task, lease: { ...task.lease, attempts } };
+}
