@@ -49,7 +49,7 @@ it('lists every page in docs/README.md', () => {
   expect(names.filter((name) => !index.includes(`](${name})`))).toEqual([]);
 });
 
-/** Deployed alarms and the messages of releases 0.1.0 to 0.6.0 name these places, so they must stay. */
+/** Deployed alarms and the messages of releases 0.1.0 to 0.7.0 name these places, so they must stay. */
 const RELEASED_LINKS = [
   'runbook.md#empty-slots',
   'runbook.md#too-few-healthy-nodes',
@@ -68,6 +68,10 @@ const RELEASED_LINKS = [
   'dependencies.md#uv',
   'dependencies.md#poetry',
   'dependencies.md#conda',
+  'run.md#fix-a-failure-and-continue',
+  'llm-reference.md#parsers',
+  'checkpoints.md',
+  'python.md',
   'batch-inference.md',
   'conda-and-mpi.md',
   'cost.md',

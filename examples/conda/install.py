@@ -1,4 +1,4 @@
-"""Installs packages of conda-forge in the setup of a task: see docs/conda-and-mpi.md.
+"""Installs packages of conda-forge in the setup of a task: see docs/dependencies.md#conda.
 
     synkti submit --workdir . --setup 'python3 install.py lammps' --setup-file install.py -- lmp -in melt.in
 

@@ -9,7 +9,7 @@ import { check, journey, ROOT, type User } from './shell.js';
 const PAGE = readFileSync(join(ROOT, 'docs/dependencies.md'), 'utf8');
 
 function commandBelow(heading: string): string {
-  const [section = ''] = PAGE.split(`\n## ${heading}\n`)[1]?.split('\n## ') ?? [];
+  const [section = ''] = PAGE.split(`\n### ${heading}\n`)[1]?.split('\n### ') ?? [];
   const command = [...section.matchAll(/^```sh\n([\s\S]*?)\n```/gm)][0]?.[1];
   if (command === undefined) throw new Error(`The page has no command below "${heading}".`);
   return command;
