@@ -1,8 +1,10 @@
 /** Plans the task of `synkti run`, and prints the plan. */
 import type { Room } from '../../../aws/tasks/room.js';
 import { wrap } from '../../../core/text/format.js';
+import { printable } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { Correctable } from '../../client/run/correction.js';
+import type { Defaults } from '../../client/run/defaults/apply.js';
 import { planRun, type RunPlan, type RunRequest } from '../../client/run/plan.js';
 import { writeLine, writeNotes } from '../tasks/submit.js';
 import { writeError } from '../terminal.js';
@@ -11,9 +13,37 @@ import { hasInput } from './input.js';
 
 export const note = (text: string): void => writeLine(`Note: ${text}`);
 
+type Rows = Readonly<Record<string, string>>;
+
+function writeRows(rows: Rows): void {
+  for (const [label, text] of Object.entries(rows)) writeError(`${wrap(text, 80, label.padEnd(14)).join('\n')}\n`);
+}
+
+function settingsRows(defaults: Defaults | null): Rows {
+  if (defaults === null) return {};
+  const { source, used, overridden } = defaults;
+  return {
+    ...(used.length > 0 && { Settings: printable(`from ${source}: ${used.join(', ')}`) }),
+    ...(overridden.length > 0 && { Overridden: `in ${source}: ${overridden.join(', ')}` }),
+  };
+}
+
+export const settingsJson = (defaults: Defaults | null): object =>
+  defaults === null
+    ? {}
+    : { settings: { source: defaults.source, used: defaults.used, overridden: defaults.overridden } };
+
 /** @throws UserError */
-export const planCommand = (typed: Typed, request: RunRequest, room?: Room): Promise<RunPlan> =>
+export const planCommand = (
+  typed: Typed,
+  request: RunRequest,
+  defaults: Defaults | null,
+  room?: Room,
+): Promise<RunPlan> =>
   planRun({ ...request, isFlags: true, reportsLostFiles: true }, room).catch((error) => {
+    if (!(error instanceof UserError)) throw error;
+    // The error can be about a value that the user has not typed.
+    writeRows(settingsRows(defaults));
     if (!(error instanceof Correctable)) throw error;
     throw new UserError(refusalText(typed, error.correction.cause, error.correction.changes));
   });
@@ -23,9 +53,10 @@ export function writePlan(
   { choices, project, submission }: RunPlan,
   place: string,
   named: readonly string[],
+  defaults: Defaults | null,
   kept: readonly string[] = [],
 ): void {
-  const rows = {
+  writeRows({
     Program: choices.program,
     ...(project.directory !== '.' && { Project: `${project.root}, in its folder ${project.directory}` }),
     'Runs on': place,
@@ -33,8 +64,8 @@ export function writePlan(
     Resources: choices.resources,
     Interruption: choices.interruption,
     ...(kept.length > 0 && { 'As before': kept.join(', ') }),
-  };
-  for (const [label, text] of Object.entries(rows)) writeError(`${wrap(text, 80, label.padEnd(14)).join('\n')}\n`);
+    ...settingsRows(defaults),
+  });
   writeNotes(submission, process.argv.slice(0, process.argv.length - named.length));
   if (hasInput())
     note("the program does not get this command's standard input. To pass data, save it as a file in this folder.");

@@ -9,20 +9,25 @@ import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { countText, several, showBytes, wrap } from '../../../core/text/format.js';
 import { LocalClusterEnded } from '../../client/local/ended.js';
 import { downloadResults, newFolder, type Results } from '../../client/run/results.js';
+import { ClusterDeleted } from '../../client/tasks/deleted-cluster.js';
 import { failureCause } from '../../client/tasks/failure.js';
 import { leftBehindNote } from '../../client/tasks/left-behind.js';
 import { getRescued } from '../../client/tasks/rescued-files.js';
-import type { Accepted } from '../../client/tasks/submit.js';
+import { readResultRows } from '../../client/tasks/results.js';
 import { RESULTS_FOLDER } from '../../client/tasks/workdir-files.js';
+import { colorsOf } from '../flags.js';
 import type { CommandSession } from '../session.js';
 import { stoppable } from '../signals.js';
 import { continuedJson } from '../tasks/continued.js';
 import { carriedLines } from '../tasks/follow.js';
 import { valuesTable } from '../tasks/get.js';
+import { reportDeletion } from '../tasks/history.js';
+import { byIndex, listText, tasksWithLines } from '../tasks/list.js';
+import { widthOf } from '../tasks/list-command.js';
 import { writeTasksJson } from '../tasks/list-json.js';
 import { startProgress } from '../tasks/progress.js';
 import { credentialsNote, leftOutNote } from '../tasks/stored-files.js';
-import { endNotes, exitCodeOf, followAll } from '../tasks/wait.js';
+import { endNotes, exitCodeOf, followAll, type Submitted } from '../tasks/wait.js';
 import { reportWaits } from '../tasks/wait-reasons.js';
 import { writeError } from '../terminal.js';
 import { withLaunches } from './launches.js';
@@ -34,7 +39,7 @@ interface Finished {
 
 const STOPPED: Finished = { code: 130, tasks: [] };
 
-export async function finish(session: CommandSession, accepted: Accepted, spec: Spec): Promise<Finished> {
+export async function finish(session: CommandSession, accepted: Submitted, spec: Spec): Promise<Finished> {
   const { cluster, store } = accepted;
   const task = accepted.tasks[0] as TaskSpec;
   const { id } = task;
@@ -42,15 +47,17 @@ export async function finish(session: CommandSession, accepted: Accepted, spec: 
   const reasons = reportWaits(session, accepted);
   const whyWaiting = session.local ? reasons : withLaunches(session, spec, writeError, reasons);
   const goesOn = session.suggest(
-    `The task continues. To cancel it:\n  synkti tasks cancel ${id}\nTo wait for it, and then get its results:\n  synkti tasks follow ${id}\n  ${get}\n`,
+    `The task continues. To cancel it:\n  synkti tasks cancel ${id}\nTo follow it again and download its results:\n  synkti run --attach ${id}\n`,
   );
   const end = await stoppable((signal) => followAll(session, accepted, { signal, whyWaiting, isRun: true })).catch(
     (error) => {
+      if (error instanceof ClusterDeleted) return reportDeletion(session, error, id);
       // Credentials often expire before a long task ends.
       if (!(session.explain(error) instanceof LocalClusterEnded)) writeError(goesOn);
       throw error;
     },
   );
+  if (typeof end === 'number') return { code: end, tasks: [] };
   if (end === null) {
     writeError(`synkti: Stopped waiting. ${goesOn}`);
     return STOPPED;
@@ -79,13 +86,8 @@ export async function finish(session: CommandSession, accepted: Accepted, spec: 
     ),
   ).finally(progress.clear);
   writeError(rescued.text + session.suggest(await leftBehindNote(store, tasks, rescued.download === undefined)));
-  if (task.each !== undefined)
-    writeError(
-      session.suggest(
-        `To compare what the tasks gave to synkti.report, or printed last as JSON:\n  synkti tasks list ${id}\n`,
-      ),
-    );
   writeError(unsavedNote(task, tasks) + session.suggest(canceledNote(tasks)));
+  if (accepted.arrays.size > 0 && tasks.length > 0) writeError(await sweepTable(session, accepted, tasks));
   if (session.json) {
     const downloads = results.map(({ folder, what, files, bytes }) => ({
       folder: resolve(folder),
@@ -101,7 +103,25 @@ export async function finish(session: CommandSession, accepted: Accepted, spec: 
   return { code: signal === undefined ? exitCodeOf(tasks) || Math.min(1, deleted.length) : 128 + signal, tasks };
 }
 
-function resultsText(session: CommandSession, results: Results, { store, tasks, arrays }: Accepted): string {
+/** The files are downloaded by now, so a failed read must not change the exit code. */
+async function sweepTable(session: CommandSession, sweep: Submitted, views: readonly TaskView[]): Promise<string> {
+  const tasks = views.toSorted(byIndex).map((view) => ({ ...view, array: null }));
+  const table = [{ tasks, nowMs: Date.now() }, tasks, false] as const;
+  const lines = tasksWithLines(...table, true);
+  const command = session.suggest(`  synkti tasks list ${sweep.tasks[0]?.id} --all\n`);
+  const results = await readResultRows(sweep.store, lines).catch(() => null);
+  if (results === null) return `The table of results could not be read. To try again:\n${command}`;
+  const hasResults = [...results.values()].some(({ fields, problem }) => fields.size > 0 || problem !== undefined);
+  if (!hasResults && tasks.every(({ values }) => values === undefined)) return '';
+  const text = listText(sweep.cluster, ...table, colorsOf({ color: false }), {
+    results,
+    width: widthOf(process.stderr),
+  });
+  const hint = hasResults ? '' : 'To add results to this table, call synkti.report, or print JSON as the last line.\n';
+  return `\n${text}${hint}${lines.length < tasks.length ? `To list all tasks:\n${command}` : ''}`;
+}
+
+function resultsText(session: CommandSession, results: Results, { store, tasks, arrays }: Submitted): string {
   const { folder, what, files, bytes, unchangedOutput } = results;
   const hasFailed = results.tasks.some(({ state }) => state === 'failed');
   const label = what === 'output' ? 'Results' : hasFailed ? 'Files that the failure left' : 'Files outside the output';

@@ -7,10 +7,13 @@ import { taskValues, valuesText } from '../../../core/tasks/queue/arrays/each.js
 import { memberId } from '../../../core/tasks/queue/arrays/member-id.js';
 import type { Lease } from '../../../core/tasks/queue/task.js';
 import { wrap } from '../../../core/text/format.js';
+import { UserError } from '../../../core/text/user-error.js';
 import { pathWith } from '../../client/local/machine.js';
 import { callersPython } from '../../client/local/python.js';
 import { userVariables } from '../../client/local/settings.js';
+import { type Defaults, readDefaults, withDefaultFlags } from '../../client/run/defaults/apply.js';
 import { diagnose } from '../../client/run/diagnosis/diagnose.js';
+import { textsAt } from '../../client/run/own-package.js';
 import type { RunPlan } from '../../client/run/plan.js';
 import { pythonNotes } from '../../client/run/python-version.js';
 import { newFolder } from '../../client/run/results.js';
@@ -31,7 +34,7 @@ import { stoppable } from '../signals.js';
 import { uploadedText, writeLine } from '../tasks/submit.js';
 import { writeError, writeOut } from '../terminal.js';
 import { correctedCommand, forecastText, type Typed } from './advice.js';
-import { note, planCommand, writePlan } from './describe.js';
+import { note, planCommand, settingsJson, writePlan } from './describe.js';
 
 type RehearseFlags = TaskFlags & SessionFlags & Pick<Flags, 'exclude' | 'taskLimit'>;
 
@@ -44,10 +47,12 @@ const OUTCOMES = {
 
 /** @returns the exit code. @throws UserError */
 export async function rehearse(command: readonly string[], given: RehearseFlags): Promise<number> {
-  const { flags, notes } = rehearsedFlags(given);
+  const defaults = readDefaults(lineOfFlags(given, true), note);
+  refuseShellSecrets(defaults);
+  const { flags, notes } = rehearsedFlags(withDefaultFlags(given, defaults));
   const typed = { command, kept: [], flags: given };
   const request = { command, fields: lineOfFlags(flags, true), folder: String(flags.workdir ?? '.') };
-  const plan = await planCommand(typed, request);
+  const plan = await planCommand(typed, request, defaults);
   const python = await callersPython();
   const folder = mkdtempSync(join(tmpdir(), 'synkti-rehearse-'));
   // A second Ctrl-C ends the process without a `finally`.
@@ -59,7 +64,7 @@ export async function rehearse(command: readonly string[], given: RehearseFlags)
     { folder, variables: userVariables(join(folder, 'settings')) },
     bundles,
   );
-  writePlan(plan, 'this machine, as a rehearsal', command);
+  writePlan(plan, 'this machine, as a rehearsal', command, defaults);
   for (const text of [...pythonNotes(python?.version, plan.expectedPython), ...notes, ...taskNotes(plan)]) note(text);
   // The first line only counts the files.
   for (const sent of plan.submission.folders) writeError(uploadedText(sent, true).replace(/.*\n/, ''));
@@ -68,7 +73,7 @@ export async function rehearse(command: readonly string[], given: RehearseFlags)
     `The program will run ${plan.task.checkpoint === null ? 'three or four' : 'four or five'} times, each time in a copy of your files. What it does elsewhere, such as sending mail, happens each time. The first run installs the packages.`,
   );
   if (given.dryRun === true) {
-    if (given.json) writeOut(`${JSON.stringify({ format: 1, ...plan.choices }, null, 2)}\n`);
+    if (given.json) writeOut(`${JSON.stringify({ format: 1, ...plan.choices, ...settingsJson(defaults) }, null, 2)}\n`);
     writeLine('This was a dry run, so nothing was started.');
     return 0;
   }
@@ -112,6 +117,15 @@ export async function rehearse(command: readonly string[], given: RehearseFlags)
   const rows = [...verdict.rows, ...(end.folder === null ? [] : [['Both versions', end.folder] as const])];
   writeOut(`${given.json ? JSON.stringify(json, null, 2) : verdictText({ ...verdict, rows }, advice, given)}\n`);
   return passed ? 0 : 1;
+}
+
+/** @throws UserError */
+function refuseShellSecrets(defaults: Defaults | null): void {
+  const flags = textsAt(defaults?.flags, 'secret').map((name) => `--secret ${name}`);
+  if (flags.length === 0) return;
+  throw new UserError(
+    `A rehearsal takes secrets from your shell, which ${defaults?.source} is not allowed to read.\nTo pass them yourself, add ${flags.join(' ')}`,
+  );
 }
 
 function taskNotes({ task, submission }: RunPlan): string[] {

@@ -1,8 +1,12 @@
 /** `synkti run`: submits the current folder, waits, and downloads the results. */
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
 import { roomOf } from '../../../aws/tasks/room.js';
+import { isLocalPath } from '../../../core/tasks/queue/data/data-urls.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type Cluster, openCluster } from '../../client/cluster/open.js';
+import { readDefaults, withDefaultFields } from '../../client/run/defaults/apply.js';
+import { checkData } from '../../client/run/defaults/data.js';
+import { textsAt } from '../../client/run/own-package.js';
 import { projectRoot } from '../../client/run/project.js';
 import { otherPythonNotes, refuseExcludedPython } from '../../client/run/python-version.js';
 import { prepareResults } from '../../client/run/results.js';
@@ -17,7 +21,8 @@ import { addTaskOptions, startWithExamples } from '../tasks/options.js';
 import { send, writeLine } from '../tasks/submit.js';
 import { writeError, writeOut } from '../terminal.js';
 import { commandWith, droppedText, failureText, forecastText } from './advice.js';
-import { note, planCommand, writePlan } from './describe.js';
+import { attach, checkAttachFlags, writeDetached } from './attach.js';
+import { note, planCommand, settingsJson, writePlan } from './describe.js';
 import { finish } from './finish.js';
 
 const EXAMPLES = `  # On this machine, without an AWS account.
@@ -52,7 +57,8 @@ const HELP = {
   setup: "Shell command that installs the packages, in place of the project's files.",
 };
 
-type RunFlags = ClusterFlags & TaskFlags & { readonly dryRun?: boolean; readonly continue?: string };
+type RunFlags = ClusterFlags &
+  TaskFlags & { readonly dryRun?: boolean; readonly attach?: string; readonly continue?: string };
 
 export function register(program: Command): void {
   const command = program
@@ -64,6 +70,21 @@ export function register(program: Command): void {
     .usage('[options] <program> [its arguments...]')
     .argument('[program...]', "A .py, .ipynb, or .R file, or any command. All later words are the program's.")
     .passThroughOptions()
+    .addOption(
+      new Option('--detach', 'Submit the task, print its ID, and return without waiting.').conflicts([
+        'wait',
+        'rehearse',
+      ]),
+    )
+    .addOption(
+      new Option('--attach <id>', 'Follow a task that is already submitted, and download its results.').conflicts([
+        'detach',
+        'dryRun',
+        'rehearse',
+        'exclude',
+        'taskLimit',
+      ]),
+    )
     .option('--dry-run', 'Show the choices, and submit nothing.')
     .option(
       '--rehearse',
@@ -75,11 +96,17 @@ export function register(program: Command): void {
       collect,
     )
     .option('--task-limit <time>', 'With --rehearse: longest time for each run (default: 15m for the first).');
-  // `run` always waits, but it takes each flag of `submit`.
+  // `run` waits by default, but it takes each flag of `submit`.
   command.addOption(command.createOption('--wait').hideHelp());
   startWithExamples(addClusterOptions(addTaskOptions(command, HELP, ALL_OPTIONS)), EXAMPLES)
     .addHelpText('after', NOTES)
     .action(async (words: readonly string[], flags: RunFlags) => {
+      const { attach: id } = flags;
+      if (id !== undefined) {
+        checkAttachFlags(words, flags);
+        process.exitCode = await withSession(flags, (session) => attach(session, id, flags));
+        return;
+      }
       if (words.length === 0 && flags.continue === undefined && flags.image === undefined) {
         throw new UserError('Name a program, for example: synkti run train.py');
       }
@@ -110,15 +137,31 @@ async function run(session: CommandSession, named: Settings, flags: RunFlags): P
   if ((settings.oldRoot ?? root) !== root) {
     note(`the folder has changed. ${flags.continue} came from ${settings.oldRoot}, but this command sends ${root}.`);
   }
+  if (settings.hasProjectData) {
+    // The user has never typed these paths, and what they lead to can have changed.
+    const origin = {
+      name: `the settings of ${flags.continue}`,
+      folder: projectRoot(String(settings.fields.project ?? folder)),
+    };
+    for (const path of textsAt(settings.fields, 'data').filter(isLocalPath)) checkData(origin, path);
+  }
+  const defaults = readDefaults(settings.fields, note);
+  const fields = withDefaultFields(settings.fields, defaults);
+  const hasProjectData = defaults?.flags.data !== undefined || settings.hasProjectData;
   const typed = { ...settings, flags };
-  const plan = await planCommand(typed, { ...settings, folder, queue }, await roomOf(session, cluster.spec));
+  const plan = await planCommand(
+    typed,
+    { ...settings, fields, folder, queue },
+    defaults,
+    await roomOf(session, cluster.spec),
+  );
   if (plan.requiredPython !== undefined) await refuseExcludedPython(cluster, plan.requiredPython);
   const submission: Submission = {
     ...plan.submission,
-    tasks: [withSettings(plan.task, settings.fields, root)],
+    tasks: [withSettings(plan.task, { ...fields, hasProjectData }, root)],
     commandWith: (changes) => commandWith(typed, changes),
   };
-  writePlan(plan, placeText(cluster), named.command, settings.kept);
+  writePlan(plan, placeText(cluster), named.command, defaults, settings.kept);
   for (const text of otherPythonNotes(cluster, plan.expectedPython)) note(text);
   writeError(droppedText(settings, plan));
   writeError(await forecastText(typed, plan).catch(() => ''));
@@ -132,15 +175,20 @@ async function run(session: CommandSession, named: Settings, flags: RunFlags): P
       cluster: cluster.name,
       ...plan.choices,
       kept: settings.kept,
+      ...settingsJson(defaults),
       ...continuedJson(comparisons),
     };
     if (session.json) writeOut(`${JSON.stringify(result, null, 2)}\n`);
     writeError('This was a dry run, so nothing was submitted.\n');
     return 0;
   }
-  prepareResults();
+  if (flags.detach !== true) prepareResults();
   const accepted = await send(session, submission, access, false);
   if (accepted === null) return 130;
+  if (flags.detach === true) {
+    writeDetached(session, accepted);
+    return 0;
+  }
   const { code, tasks } = await finish(session, accepted, cluster.spec);
   if (code !== 0 && code !== 130)
     writeError(await failureText(session, typed, { plan, accepted, tasks }).catch(() => ''));

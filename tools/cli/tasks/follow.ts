@@ -5,7 +5,7 @@ import { AwsFailure } from '../../../aws/explain.js';
 import { pick } from '../../../aws/tasks/ids.js';
 import { carriedNote } from '../../../aws/tasks/input-notes.js';
 import type { QueueReader } from '../../../aws/tasks/reader.js';
-import { isFinal, isStuck, nodeOf, stateText, type TaskView } from '../../../aws/tasks/view.js';
+import { endedMs, isFinal, isStuck, nodeOf, stateText, type TaskView } from '../../../aws/tasks/view.js';
 import { blockageNote, obstacleAdvice } from '../../../core/tasks/gates/blockage.js';
 import { countText, several, showPercent, showSpan, wrap } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
@@ -104,7 +104,7 @@ export function carriedLines(tasks: readonly TaskView[]): string {
 
 /** The last lines about a single task that was followed. */
 export const endText = (task: TaskView): string =>
-  isStuck(task) ? stuckText([task]) : `${change(undefined, task, Date.now())}\n`;
+  isStuck(task) ? stuckText([task]) : `${change(undefined, task, endedMs(task) ?? Date.now())}\n`;
 
 /** Says how to continue the tasks that wait in vain. Empty: none does. */
 function stuckText(tasks: readonly TaskView[]): string {

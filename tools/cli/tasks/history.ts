@@ -1,6 +1,7 @@
 /** `synkti tasks --bucket`: reads tasks after their cluster has been deleted. */
 import { wrap } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
+import { ClusterDeleted } from '../../client/tasks/deleted-cluster.js';
 import { openBucket, readBucketName } from '../../client/tasks/kept-bucket.js';
 import type { ClusterFlags } from '../flags.js';
 import type { CommandSession } from '../session.js';
@@ -54,4 +55,13 @@ export async function withBucket(
     if (error instanceof Error) error.message = addBucket(error.message);
     throw error;
   }
+}
+
+/** Ends a command whose cluster was deleted while it waited. @returns the exit code. @throws any other error */
+export function reportDeletion(session: CommandSession, error: unknown, id?: string): number {
+  if (!(error instanceof ClusterDeleted)) throw error;
+  writeError(`synkti: ${error.message}\n`);
+  if (error.bucket !== null)
+    writeError(`To see what its bucket has kept:\n${historyCommands(session, error.bucket, id)}\n`);
+  return 1;
 }

@@ -1,19 +1,37 @@
 /** `synkti tasks list`: selects and orders the tasks, and reads what their table needs. */
 import type { QueueReader, Snapshot } from '../../../aws/tasks/reader.js';
+import type { TaskView } from '../../../aws/tasks/view.js';
+import { countText } from '../../../core/text/format.js';
+import { currentUser, type Labels, readLabels } from '../../client/tasks/labels.js';
 import { type FindOptions, findTasks } from '../../client/tasks/named-tasks.js';
-import { readResultRows } from '../../client/tasks/results.js';
+import { type ResultRow, readResultRows } from '../../client/tasks/results.js';
 import { terminalWidth } from '../table.js';
 import { writeError, writeOut } from '../terminal.js';
-import { inIndexOrder, inOrder, listText, readStates, tasksWithLines, unknownText } from './list.js';
+import {
+  inIndexOrder,
+  inOrder,
+  latestRuns,
+  listText,
+  readStates,
+  tasksInTable,
+  tasksWithLines,
+  unknownText,
+} from './list.js';
 import { writeTasksJson } from './list-json.js';
 import type { Records } from './place.js';
+import { sortTasks } from './sort.js';
 import { warnOfLeftFiles } from './stored-files.js';
 
 export interface ListFlags {
   readonly state?: string;
+  readonly mine?: boolean;
+  readonly sort?: string;
   readonly all?: boolean;
   readonly ignoreUnknown?: boolean;
 }
+
+/** Programs poll the JSON list, so a long queue must not cost a request for each of its tasks. */
+const MAX_LABEL_REQUESTS = 100;
 
 const onProblem = (problem: string): void => writeError(`synkti: ${problem}\n`);
 export const finding = ({ ignoreUnknown }: ListFlags): FindOptions => ({ ignoreUnknown, onProblem });
@@ -28,21 +46,68 @@ export async function list(place: Records, ids: readonly string[], flags: ListFl
   const { session, cluster, store, reader } = place;
   const named = ids.length === 0 ? null : await findTasks(place, ids, finding(flags));
   const { nowMs, tasks: all } = named?.snapshot ?? (await look(reader));
-  const tasks = named === null ? inOrder(all) : inIndexOrder(named.tasks);
+  const { mine = false, sort, all: listsAll = false } = flags;
+  const found = named === null ? inOrder(all) : inIndexOrder(named.tasks);
+  const selection = mine || sort !== undefined ? await select(place, found, flags) : null;
+  const tasks = selection?.tasks ?? found;
   const states = readStates(flags.state);
-  const shown = tasks.filter(({ state }) => states === null || states.has(state));
-  if (session.json) await writeTasksJson(store, { cluster, nowMs, tasks: shown, unknown: named?.unknown });
-  else if (named === null && all.length === 0 && place.spec === null) {
+  const isShown = ({ state }: TaskView): boolean => states === null || states.has(state);
+  const shown = tasks.filter(isShown);
+  if (session.json) {
+    const labels = selection?.labels ?? (await readLabels(place, shown, MAX_LABEL_REQUESTS));
+    await writeTasksJson(store, { cluster, nowMs, tasks: shown, labels, unknown: named?.unknown });
+  } else if (mine && tasks.length === 0) {
+    writeOut(`Found no tasks that ${selection?.user} has submitted.\n`);
+  } else if (named === null && all.length === 0 && place.spec === null) {
     writeOut(`The bucket ${store.bucket} has no tasks. By default, their records expire after 90 days.\n`);
   } else if (named === null || tasks.length > 0) {
-    const [listed, listsAll, unfoldsSweeps] = [{ tasks, nowMs }, flags.all === true, named !== null];
-    const results = await readResultRows(store, tasksWithLines(listed, shown, listsAll, unfoldsSweeps));
-    // A pipe has no width unless COLUMNS sets one, so that a program that reads the table gets all of its columns.
-    const hasWidth = process.stdout.isTTY === true || process.env.COLUMNS !== undefined;
-    const options = { unfoldsSweeps, results, ...(hasWidth && { width: terminalWidth() }) };
-    writeOut(session.suggest(listText(cluster, listed, shown, listsAll, session.colors, options)));
+    const rows = sort === undefined || listsAll ? tasks : unfolded(tasks);
+    const [table, unfoldsSweeps] = [[{ tasks: rows, nowMs }, rows.filter(isShown), listsAll] as const, named !== null];
+    const results = selection?.results ?? (await readResultRows(store, tasksWithLines(...table, unfoldsSweeps)));
+    // Programs read the plain table by the positions of its columns, so only a terminal gets the labels unasked.
+    const labels =
+      selection?.labels ??
+      (process.stdout.isTTY ? await readLabels(place, tasksInTable(...table, unfoldsSweeps)) : undefined);
+    const options = {
+      unfoldsSweeps,
+      results,
+      labels,
+      firstField: sort?.replace(/^-/, ''),
+      width: widthOf(process.stdout),
+    };
+    writeOut(session.suggest(listText(cluster, ...table, session.colors, options)));
   }
   if (!session.json) writeOut(unknownText(named?.unknown ?? []));
   await warnOfLeftFiles(place, shown);
   return 0;
+}
+
+/** A pipe has no width unless COLUMNS sets one, so that a program that reads the table gets all of its columns. */
+export const widthOf = ({ isTTY }: NodeJS.WriteStream): number =>
+  isTTY || process.env.COLUMNS !== undefined ? terminalWidth() : Number.POSITIVE_INFINITY;
+
+/** Gives each member of an array its own line, with its latest run. */
+function unfolded(tasks: readonly TaskView[]): TaskView[] {
+  const latest = new Set(latestRuns(tasks));
+  return tasks.filter((task) => task.array === null || latest.has(task)).map((task) => ({ ...task, array: null }));
+}
+
+interface Selection {
+  readonly tasks: readonly TaskView[];
+  /** This is null without `--mine`. */
+  readonly user: string | null;
+  readonly labels: ReadonlyMap<string, Labels>;
+  readonly results?: ReadonlyMap<string, ResultRow>;
+}
+
+/** Applies `--mine` and `--sort`, which need the details of all tasks. @throws UserError */
+async function select(place: Records, found: readonly TaskView[], { mine, sort }: ListFlags): Promise<Selection> {
+  const [labels, user] = await Promise.all([readLabels(place, found), mine === true ? currentUser() : null]);
+  const userOf = ({ key }: TaskView): string | undefined => labels.get(key)?.user?.toLowerCase();
+  const tasks = found.filter((task) => user === null || userOf(task) === user.toLowerCase());
+  const unknown = user === null ? 0 : found.filter((task) => userOf(task) === undefined).length;
+  if (unknown > 0) writeError(`Note: --mine leaves out ${countText(unknown, 'task')} without a recorded user.\n`);
+  if (sort === undefined) return { tasks, user, labels };
+  const results = await readResultRows(place.store, tasks);
+  return { tasks: sortTasks(tasks, sort, { results, labels }, onProblem), user, labels, results };
 }

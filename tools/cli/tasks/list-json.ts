@@ -6,6 +6,7 @@ import { endedMs, nodeOf, type TaskView } from '../../../aws/tasks/view.js';
 import { visible } from '../../../core/text/printable.js';
 import { MIB } from '../../../core/units.js';
 import { endCause } from '../../client/tasks/failure.js';
+import type { Labels } from '../../client/tasks/labels.js';
 import { leftBehindBy } from '../../client/tasks/left-behind.js';
 import { type TaskWithResult, withResults } from '../../client/tasks/results.js';
 import { writeWhole } from '../terminal.js';
@@ -15,19 +16,22 @@ const PIECE_CHARS = 32 * MIB;
 
 interface Listing {
   readonly tasks: readonly TaskView[];
+  /** The labels by `id.run`. Only `tasks list` prints them. */
+  readonly labels?: ReadonlyMap<string, Labels>;
   readonly [other: string]: unknown;
 }
 
 export async function writeTasksJson(
   store: QueueStore,
-  listing: Listing,
+  { labels, ...listing }: Listing,
   write = (text: string): Promise<void> => writeWhole(visible(text)),
 ): Promise<void> {
   const [head, rest] = JSON.stringify({ format: 1, ...listing, tasks: [] }, null, 2).split('\n  "tasks": []');
   let piece = `${head}\n  "tasks": [`;
   let separator = '';
   for await (const task of withResults(store, listing.tasks)) {
-    piece += `${separator}\n${ExactJson.stringify(listJson(task, store.bucket), 2)}`.replaceAll('\n', '\n    ');
+    const json = { ...listJson(task, store.bucket), ...labels?.get(task.key) };
+    piece += `${separator}\n${ExactJson.stringify(json, 2)}`.replaceAll('\n', '\n    ');
     separator = ',';
     if (piece.length < PIECE_CHARS) continue;
     await write(piece);

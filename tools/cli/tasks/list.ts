@@ -9,6 +9,7 @@ import { columns, countText, several, showPercent, showSpan, wrap } from '../../
 import { printable } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { endCause } from '../../client/tasks/failure.js';
+import { commitText, type Labels } from '../../client/tasks/labels.js';
 import type { ResultRow } from '../../client/tasks/results.js';
 import type { Colors } from '../flags.js';
 import { withResultColumns } from './result-columns.js';
@@ -63,6 +64,10 @@ interface ListOptions {
   readonly unfoldsSweeps?: boolean;
   /** The results by `id.run`. Only the tasks of {@link tasksWithLines} need one. */
   readonly results?: ReadonlyMap<string, ResultRow>;
+  /** The labels by `id.run`. Without them, the table has no columns for the user and the commit. */
+  readonly labels?: ReadonlyMap<string, Labels> | undefined;
+  /** This field of the results comes first, so that a narrow table keeps it. */
+  readonly firstField?: string | undefined;
   /** A table with results leaves out columns to stay within this width. */
   readonly width?: number;
 }
@@ -86,13 +91,22 @@ function linesOf(snapshot: Listed, shown: readonly TaskView[], all: boolean, unf
 export const tasksWithLines = (...list: Parameters<typeof linesOf>): TaskView[] =>
   linesOf(...list).some.flatMap((tasks) => (tasks.length === 1 ? tasks : []));
 
+/** Returns the tasks that appear in the table, also as a part of their array's line. */
+export const tasksInTable = (...list: Parameters<typeof linesOf>): TaskView[] => linesOf(...list).some.flat();
+
 export function listText(
   cluster: string,
   snapshot: Listed,
   shown: readonly TaskView[],
   all: boolean,
   c: Colors,
-  { unfoldsSweeps = false, results = new Map(), width = Number.POSITIVE_INFINITY }: ListOptions = {},
+  {
+    unfoldsSweeps = false,
+    results = new Map(),
+    labels,
+    firstField,
+    width = Number.POSITIVE_INFINITY,
+  }: ListOptions = {},
 ): string {
   if (snapshot.tasks.length === 0)
     return `Cluster ${cluster} has no tasks. To submit tasks: synkti submit --cluster ${cluster} tasks.jsonl\n`;
@@ -100,7 +114,10 @@ export function listText(
   const lines = [`${countText(counted.length, 'task')}: ${countsText(countsOf(counted))}`, ''];
   if (listed.length === 0) return `${lines[0]}\nNo task is in the selected states.\n`;
   const ownResults = some.map(([task, other]) => (task && !other ? results.get(task.key)?.fields : undefined));
-  const { rows, omitted } = withResultColumns(tableOf(some, snapshot.nowMs), ownResults, width);
+  const { rows, omitted } = withResultColumns(tableOf(some, snapshot.nowMs), ownResults, width, {
+    labels: labelColumns(some, labels),
+    firstField,
+  });
   columns(rows)
     .split('\n')
     .forEach((line, i) => {
@@ -114,6 +131,21 @@ export function listText(
   if (omitted.length > 0) lines.push(...wrap(`More fields (show with --json): ${several(omitted)}`, width));
   lines.push(...problemTexts(some.flat(), results).flatMap((text) => wrap(text, width)));
   return `${lines.join('\n')}\n`;
+}
+
+/** Returns each column with its header. The members of an array can come from several submissions. */
+function labelColumns(groups: readonly (readonly TaskView[])[], labels: ListOptions['labels']): string[][] {
+  const cells = (textOf: (one: Labels) => string | null): string[] =>
+    groups.map((tasks) => {
+      const [text = '-', other] = new Set(
+        tasks.flatMap(({ key }) => labels?.get(key) ?? []).flatMap((one) => textOf(one) ?? []),
+      );
+      return other === undefined ? text : 'several';
+    });
+  return [
+    ['USER', ...cells(({ user }) => user)],
+    ['COMMIT', ...cells(commitText)],
+  ].filter((column) => column.slice(1).some((text) => text !== '-'));
 }
 
 /** Without these lines, the best task of a sweep could be missing from the comparison unnoticed. */
@@ -157,7 +189,7 @@ const withArrays = (tasks: readonly TaskView[], unfoldsSweeps = false): readonly
   groupsOf(tasks, ({ values }) => !unfoldsSweeps || values === undefined).map(latestRuns);
 
 /** Keeps the latest run of each task. Otherwise, an array would still show as failed after a successful retry. */
-function latestRuns(tasks: readonly TaskView[]): readonly TaskView[] {
+export function latestRuns(tasks: readonly TaskView[]): readonly TaskView[] {
   const latest = new Map(tasks.toSorted((a, b) => a.run - b.run).map(({ id, run }) => [id, run]));
   return tasks.filter(({ id, run }) => latest.get(id) === run);
 }

@@ -4,27 +4,30 @@ import { fieldNames, fieldText, type ResultFields } from '../../client/tasks/res
 type Rows = readonly (readonly string[])[];
 
 /** The columns that make room for results, in this order. */
-const DISPENSABLE = ['EXECUTIONS', 'NODE', 'AGE', 'PROGRESS'];
+const DISPENSABLE = ['EXECUTIONS', 'NODE', 'AGE', 'PROGRESS', 'COMMIT', 'USER'];
 const GAP = 2;
 
 /**
  * Lines that wrap make a table unreadable, so it leaves out other columns first, and then the last fields. The first
  * field always stays.
  * @param rows the header, and then one row for each result
+ * @param labels further columns, each with its header. One that is the same in all rows is the first to be left out.
  * @returns the new rows, and the names of the fields that they lack
  */
 export function withResultColumns(
   rows: Rows,
   fields: readonly (ResultFields | undefined)[],
   width: number,
+  { labels = [], firstField }: { readonly labels?: Rows; readonly firstField?: string | undefined } = {},
 ): { readonly rows: Rows; readonly omitted: readonly string[] } {
-  const names = fieldNames(fields);
-  if (names.length === 0) return { rows, omitted: [] };
-  let others = (rows[0] ?? []).map((_, at) => rows.map((row) => row[at] ?? ''));
+  const names = fieldNames(fields).sort((a, b) => Number(b === firstField) - Number(a === firstField));
+  let others = [...(rows[0] ?? []).map((_, at) => rows.map((row) => row[at] ?? '')), ...labels];
   const added = names.map((name) => [name, ...fields.map((one) => (one?.has(name) ? fieldText(one.get(name)) : '-'))]);
   const isTooWide = (): boolean =>
     [...others, ...added].reduce((sum, cells) => sum + widthOf(cells) + GAP, -GAP) > width;
-  for (const head of DISPENSABLE)
+  const uniform = labels.filter((cells) => new Set(cells.slice(1)).size === 1).map(([head]) => head);
+  const needsRoom = names.length > 0 || labels.length > uniform.length;
+  for (const head of [...uniform, ...(needsRoom ? DISPENSABLE : [])])
     if (isTooWide()) others = others.filter((cells) => cells[0] !== head || isNeeded(cells));
   while (added.length > 1 && isTooWide()) added.pop();
   const shown = [...others, ...added];

@@ -10,6 +10,7 @@ import { countText } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import type { Cost } from '../../client/tasks/cost.js';
 import { failureCause } from '../../client/tasks/failure.js';
+import type { Labels } from '../../client/tasks/labels.js';
 import { readableLog } from '../../client/tasks/readable-log.js';
 import { totalUsage } from '../../client/tasks/total-usage.js';
 import type { WaitReason } from '../../client/view/wait-reason.js';
@@ -19,6 +20,7 @@ import {
   costText,
   type Fact,
   factLines,
+  labelFacts,
   needsFacts,
   type ShowOptions,
   unchangedFacts,
@@ -34,6 +36,7 @@ export interface ShownArray {
   readonly attempts: readonly Attempt[];
   /** The spec of one of the tasks, or null if it was deleted in the meantime. */
   readonly spec: TaskSpec | null;
+  readonly labels?: readonly Labels[];
   readonly cost: Cost;
   /** Why the first of its waiting tasks waits, or null if none does. */
   readonly waiting: WaitReason | null;
@@ -80,6 +83,7 @@ export function arrayText(array: ShownArray, colors: Colors, options: ShowOption
   const facts: Fact[] = [
     ['State', states.join(', ')],
     ...waitFacts(waiting),
+    ...labelFacts(array.labels ?? []),
     ...(spec === null ? [] : needsFacts(withoutContinuation(spec))),
     ...usageFacts(attempts, spec, nowMs),
     ...unchangedFacts(unchangedIn(tasks)),

@@ -20,6 +20,7 @@ import { wrapAroundCommands } from '../../client/cluster/suggestions.js';
 import { type Cost, dollarText } from '../../client/tasks/cost.js';
 import { endCause, failureCause } from '../../client/tasks/failure.js';
 import { type Kept, keptCommand, runName } from '../../client/tasks/kept-files.js';
+import { type Labels, labelsOf } from '../../client/tasks/labels.js';
 import { leftBehindBy, leftBehindText, rescueCommand } from '../../client/tasks/left-behind.js';
 import type { NoticeWarning } from '../../client/tasks/notice-warning.js';
 import { readableLog } from '../../client/tasks/readable-log.js';
@@ -72,6 +73,7 @@ export function showText(
     ['State', `${task.overdue ? 'waiting: its node failed, and another node will run it' : task.state}${endOf(task)}`],
     ...waitFacts(waiting),
     ['Submitted', `${timeText(task.submittedMs)} UTC, ${showSpan(nowMs - task.submittedMs)} ago`],
+    ...labelFacts([labelsOf(spec)]),
   ];
   if (task.isIdReused) facts.push(['Conflict', `${reusedIdText(task.id)}.`]);
   if (until !== null) facts.push(['Ended', `${timeText(until)} UTC, ${showSpan(until - task.submittedMs)} after`]);
@@ -120,6 +122,17 @@ export function showText(
   if (lease !== null && lease.tail !== '')
     lines.push('', c.bold('Last lines of the log'), readableLog(lease.tail).trimEnd());
   return `${lines.join('\n')}\n`;
+}
+
+/** The members of an array can come from several submissions. */
+export function labelFacts(labels: readonly Labels[]): Fact[] {
+  const facts = (name: string, texts: readonly (string | null)[]): Fact[] =>
+    [...new Set(texts)]
+      .filter((text) => text !== null)
+      .map((text, at): Fact => [at === 0 ? name : '', text, 'literal']);
+  const users = labels.map(({ user }) => user);
+  const commits = labels.map(({ commit, dirty }) => (dirty ? `${commit}, with uncommitted changes` : commit));
+  return [...facts('User', users), ...facts('Commit', commits)];
 }
 
 function resultFacts(result: ExactJson): Fact[] {
@@ -268,6 +281,7 @@ export const showJson = (task: TaskView, spec: TaskSpec | null, cost: Cost, buck
   state: task.state,
   overdue: task.overdue,
   submittedMs: task.submittedMs,
+  ...labelsOf(spec),
   endedMs: endedMs(task),
   ended: isFinal(task.state),
   costUsd: cost.usd,

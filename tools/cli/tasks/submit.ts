@@ -204,7 +204,7 @@ async function conclude(
     writeError(session.suggest(await adviceAfterFailure(accepted, tasks, submission).catch(() => '')));
     return code;
   }
-  writeOut(session.json ? jsonOf(accepted) : textOf(name, tasks, total, flags));
+  writeOut(session.json ? submittedJson(accepted) : textOf(name, tasks, total, flags));
   return 0;
 }
 
@@ -282,7 +282,7 @@ export function uploadedText(packed: PackedFolder, isNew: boolean): string {
   return `${lines.join('\n')}\n`;
 }
 
-function jsonOf({ cluster, tasks, existing, comparisons }: Accepted): string {
+export function submittedJson({ cluster, tasks, existing, comparisons }: Accepted): string {
   const runs = tasks.map(({ id, run }) => ({ id, run }));
   return `${JSON.stringify({ format: 1, cluster, tasks: runs, existing, ...continuedJson(comparisons) }, null, 2)}\n`;
 }

@@ -11,7 +11,9 @@ import { openCluster } from '../../client/cluster/open.js';
 import { readNextStep } from '../../client/tasks/continue/newer-notes.js';
 import { withContinuedObstacles } from '../../client/tasks/continue/newer-work.js';
 import { costOf } from '../../client/tasks/cost.js';
+import { watchingCluster } from '../../client/tasks/deleted-cluster.js';
 import { sampleKept } from '../../client/tasks/kept-files.js';
+import { readLabels } from '../../client/tasks/labels.js';
 import { leftBehindBy } from '../../client/tasks/left-behind.js';
 import { missingModuleAdvice } from '../../client/tasks/missing-module.js';
 import { findTasks } from '../../client/tasks/named-tasks.js';
@@ -34,7 +36,7 @@ import { carriedLines, endText, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
 import { type GetFlags, get } from './get.js';
 import { checkLiveFlags, getLive } from './get-live.js';
-import { BUCKET_OPTION, type BucketFlags, checkBucketFlags, withBucket } from './history.js';
+import { BUCKET_OPTION, type BucketFlags, checkBucketFlags, reportDeletion, withBucket } from './history.js';
 import { jsonLines } from './json-lines.js';
 import { readStates } from './list.js';
 import { finding, type ListFlags, list, look } from './list-command.js';
@@ -49,6 +51,20 @@ import { reportWaits } from './wait-reasons.js';
 
 const IGNORE_UNKNOWN = ['--ignore-unknown', 'Report IDs that do not exist, and continue with the others.'] as const;
 
+const addListOptions = (command: Command): Command =>
+  command
+    .option(
+      '--state <states>',
+      'List only tasks in these states, separated by commas: waiting, running, done, failed, canceled.',
+    )
+    .option('--mine', 'List only the tasks that you submitted.')
+    .option(
+      '--sort <field>',
+      'Sort by a result, a sweep variable, or a column. For descending order, write --sort=-FIELD.',
+    )
+    .option('--all', 'List all tasks, not only the first 50.')
+    .option(...BUCKET_OPTION);
+
 /** `synkti tasks`: lists and manages the tasks of a cluster. */
 export function register(program: Command): void {
   const tasks = program
@@ -56,27 +72,20 @@ export function register(program: Command): void {
     .summary('List, follow, cancel, and retry tasks, and get their files.')
     .description(
       'Lists the tasks of a cluster. Subcommands show, follow, cancel, and retry them, and download their files.',
-    )
-    .option('--state <states>', 'Only these states: waiting, running, done, failed, canceled (separated by commas).')
-    .option('--all', 'List all tasks, not only the first 50.')
-    .option(...BUCKET_OPTION);
-  addClusterOptions(tasks)
+    );
+  addClusterOptions(addListOptions(tasks))
     .usage('[options] [command]')
     .argument('[words...]')
     .addHelpText('after', EXAMPLES.tasks)
     .action(act(list, list));
   addClusterOptions(
-    tasks
-      .command('list')
+    addListOptions(tasks.command('list'))
       .description('List all tasks, or the tasks with these IDs.')
       .argument(
         '[id...]',
         'IDs of tasks or arrays (default: all tasks). A sweep is listed with the values of each task.',
       )
-      .option(...IGNORE_UNKNOWN)
-      .option('--state <states>', 'Only these states.')
-      .option('--all', 'List all tasks, not only the first 50.')
-      .option(...BUCKET_OPTION),
+      .option(...IGNORE_UNKNOWN),
   ).action(act(list, list));
   addClusterOptions(
     addPriceOptions(
@@ -196,7 +205,7 @@ const act =
         { session, cluster: cluster.name, spec: cluster.spec, ...(await cluster.tasks()) },
         command.args,
         flags,
-      );
+      ).catch((error: unknown) => reportDeletion(session, error));
     });
   };
 
@@ -225,6 +234,9 @@ function checkFlags(flags: Flags, command: Command): void {
   const { state, interval, memory } = flags;
   if (memory !== undefined) readMemory(memory);
   checkBucketFlags(flags, command.name());
+  if ((flags.mine ?? flags.sort) !== undefined && !['tasks', 'list'].includes(command.name())) {
+    throw new UserError(`${flags.mine ? '--mine' : '--sort'} works only with "tasks list".`);
+  }
   readStates(state);
   if (interval !== undefined) readDuration(interval, '--interval', 1_000, 3_600_000);
   readExecution(flags);
@@ -266,7 +278,8 @@ async function show(place: Records, ids: readonly string[], flags: Flags): Promi
   const credentials = exposures.map((one) => ({ id: one.task.id, ...one.credentials }));
   const warning = credentialsNote(exposures, store.bucket, session.suggest);
   if (id !== null) {
-    const array = { id, tasks: picked, attempts, spec, cost, waiting, nowMs };
+    const labels = session.json ? [] : [...(await readLabels(place, picked)).values()];
+    const array = { id, labels, tasks: picked, attempts, spec, cost, waiting, nowMs };
     if (session.json) writeJson({ ...arrayJson(array), credentials, continuedBy });
     else
       write(arrayText(array, session.colors, options) + asParagraph(keptAdvice(kept, true, session.suggest) + warning));
@@ -312,7 +325,8 @@ async function show(place: Records, ids: readonly string[], flags: Flags): Promi
 }
 
 async function followTasks(place: Place, ids: readonly string[], flags: Flags): Promise<number> {
-  const { session, cluster, store, reader } = place;
+  const { session, cluster, store } = place;
+  const reader = watchingCluster(session, place);
   const intervalMs = readDuration(flags.interval ?? '5s', '--interval', 1_000, 3_600_000);
   const { explain } = session;
   const output = session.json ? { write: () => {} } : { write, whyWaiting: reportWaits(session, place) };
@@ -327,7 +341,7 @@ async function followTasks(place: Place, ids: readonly string[], flags: Flags): 
 }
 
 async function logs(place: Records, ids: readonly string[], flags: Flags): Promise<number> {
-  const { session, store, reader } = place;
+  const { session, store } = place;
   const { tasks } = await findTasks(place, ids, finding(flags));
   const [task] = tasks;
   const terminal = process.stdout.isTTY === true && !session.json;
@@ -356,6 +370,7 @@ async function logs(place: Records, ids: readonly string[], flags: Flags): Promi
   }
   const end = await stoppable(async (signal) => {
     const whyWaiting = reportWaits(session, place);
+    const reader = watchingCluster(session, place);
     const last = await followLog(task, { ...output, session, store, reader, signal, whyWaiting });
     await lines?.end();
     return last ?? (signal.aborted ? null : 'deleted');

@@ -9,6 +9,7 @@ import { countText, several, wrap } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { completeCommands } from '../../client/cluster/suggestions.js';
 import { withContinuedObstacles } from '../../client/tasks/continue/newer-work.js';
+import { watchingCluster } from '../../client/tasks/deleted-cluster.js';
 import { sampleKept } from '../../client/tasks/kept-files.js';
 import { missingModuleAdvice } from '../../client/tasks/missing-module.js';
 import { findTasks } from '../../client/tasks/named-tasks.js';
@@ -21,22 +22,27 @@ import { withStatusLine, writeError, writeOut, writeUntilClosed, writeWhole } fr
 import { continuedJson } from './continued.js';
 import { endText, type Followed, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
+import { reportDeletion } from './history.js';
 import { writeTasksJson } from './list-json.js';
 import { notesText } from './logs.js';
 import { credentialsNote, exposuresIn, keptAdvice } from './stored-files.js';
 import { reportWaits, type WaitReporter } from './wait-reasons.js';
 
+/** The tasks to wait for, which this command or an earlier one has submitted. */
+export type Submitted = Pick<Accepted, 'cluster' | 'store' | 'reader' | 'client' | 'tasks' | 'arrays' | 'comparisons'>;
+
 const INTERVAL_MS = 2_000;
 const MAX_NAMES = 20;
 
 /** Prints the log of a single task, or the changes of several tasks. @returns the exit code */
-export async function waitForTasks(session: CommandSession, accepted: Accepted, flags: ClusterFlags): Promise<number> {
+export async function waitForTasks(session: CommandSession, accepted: Submitted, flags: ClusterFlags): Promise<number> {
   const { cluster, store, tasks: specs } = accepted;
   const complete = (text: string): string => completeCommands(text, { ...flags, cluster });
   const suggest = (text: string): void => writeError(complete(text));
   const end = await stoppable((signal) =>
     followAll(session, accepted, { signal, whyWaiting: reportWaits(session, accepted) }),
-  );
+  ).catch((error: unknown) => reportDeletion(session, error));
+  if (typeof end === 'number') return end;
   if (end === null) {
     const ids = specs.length <= 3 ? specs.map(({ id }) => id).join(' ') : 'ID...';
     suggest(`synkti: Stopped waiting. The tasks continue. To cancel them:\n  synkti tasks cancel ${ids}\n`);
@@ -72,7 +78,7 @@ export async function waitForTasks(session: CommandSession, accepted: Accepted, 
 /** Says which tasks are not done, and what their nodes have noted. */
 export async function endNotes(
   session: CommandSession,
-  accepted: Accepted,
+  accepted: Submitted,
   { tasks, deleted }: Followed,
 ): Promise<string> {
   const isMany = tasks.length > 1 || deleted.length > 0;
@@ -82,7 +88,7 @@ export async function endNotes(
   return notDone + notes;
 }
 
-const showsLog = ({ json }: CommandSession, { tasks, arrays }: Accepted): boolean =>
+const showsLog = ({ json }: CommandSession, { tasks, arrays }: Submitted): boolean =>
   !json && tasks.length <= 1 && arrays.size === 0;
 
 /** Returns the notes of the first task that has any, and says where those of the others are. */
@@ -114,10 +120,11 @@ interface Following {
 /** @returns null if the user canceled */
 export async function followAll(
   session: CommandSession,
-  accepted: Accepted,
+  accepted: Submitted,
   following: Following,
 ): Promise<Followed | null> {
-  const { cluster, store, reader, tasks } = accepted;
+  const { cluster, store, tasks } = accepted;
+  const reader = watchingCluster(session, accepted);
   const ids = tasks.map(({ id }) => id);
   const { signal, whyWaiting, isRun } = following;
   if (!showsLog(session, accepted)) {

@@ -36,7 +36,10 @@ export const hasPrivateContent = (path: string, text: string): boolean =>
   CONTENTS.some(([name, content]) => name.test(path) && content.test(text));
 
 /** A link is sent with the content of its target, so both names count. */
-export function holdsCredentials(root: string, { path, source, bytes }: Found): boolean {
+export function holdsCredentials(
+  root: string,
+  { path, source, bytes }: Pick<Found, 'path' | 'source' | 'bytes'>,
+): boolean {
   const names = [path, relative(root, realpathSync.native(source)).replaceAll(sep, '/')];
   if (names.some(hasPrivateName)) return true;
   const text = bytes <= MAX_KEY_BYTES ? readFileSync(source, 'latin1') : '';

@@ -48,7 +48,7 @@ export class Project {
   readonly notes: string[] = [];
   readonly #withheld: ReadonlySet<string>;
   /** The files that Git ignores, although no `.gitignore` does. */
-  readonly #ignored: readonly string[];
+  readonly personal: readonly string[];
   readonly #paths: ReadonlySet<string>;
 
   /** @throws UserError */
@@ -64,8 +64,8 @@ export class Project {
         ? []
         : find(({ path }) => path.startsWith(`${checkpoint}/`) && !/\/\.(keep|git\w+)$/.test(path));
       const ofGit = listIgnoredByGit(this.root);
-      this.#ignored = find(({ path, exception }) => exception === null && this.#isIgnored(path, ofGit));
-      this.#withheld = new Set([...secret, ...saved, ...this.#ignored]);
+      this.personal = find(({ path, exception }) => exception === null && this.#isIgnored(path, ofGit));
+      this.#withheld = new Set([...secret, ...saved, ...this.personal]);
       this.selection = this.#withoutPrivate(all);
       this.#describeSecrets([...secret, ...all.ignoredByGit.filter(hasPrivateName)]);
       this.#describeCheckpoint(checkpoint, saved.length > 0, all.ignoredByGit);
@@ -142,7 +142,7 @@ export class Project {
 
   #withoutPrivate(all: Selection): Selection {
     const files = all.files.filter(({ path }) => !this.#withheld.has(path) && !isAtOrBelow(path, OWN_FOLDER));
-    return { ...all, files, ignoredByGit: [...all.ignoredByGit, ...this.#ignored] };
+    return { ...all, files, ignoredByGit: [...all.ignoredByGit, ...this.personal] };
   }
 
   #describeSecrets(secret: readonly string[]): void {

@@ -34,7 +34,9 @@ const REPLACED: Partial<Record<Key, readonly Key[]>> = {
 /** The record of each member repeats the settings. The user is asked to repeat a longer sweep. */
 const MAX_SWEEP_TEXT = 8_192;
 
-const without = (table: Table, keys: readonly string[]): Table =>
+export const replacedBy = (key: string): readonly string[] => REPLACED[key as Key] ?? [];
+
+export const without = (table: Table, keys: readonly string[]): Table =>
   Object.fromEntries(Object.entries(table).filter(([key, value]) => value !== undefined && !keys.includes(key)));
 
 /** @param root the absolute path of the folder in which the program runs */
@@ -56,6 +58,8 @@ export interface Inherited extends Settings {
   readonly kept: readonly string[];
   /** The folder that the old task was sent from. */
   readonly oldRoot?: string | undefined;
+  /** This is true if `data` is inherited, and first came from the project's settings. */
+  readonly hasProjectData?: true;
   /** The command of the old task, if the user has named another one. */
   readonly oldCommand?: readonly string[];
 }
@@ -78,7 +82,7 @@ export function inherit(old: TaskSpec, isArray: boolean, named: Settings): Inher
   const given = without(named.fields, []);
   const variables = ['env', 'secrets', 'each'].flatMap((key) => Object.keys(tableAt(given, key)));
   const shared = { ...sharedEnvironment(old), ...(!isArray && sharedEnvironment({ ...old, each: {} })) };
-  const replaced = Object.keys(given).flatMap((key) => REPLACED[key as Key] ?? []);
+  const replaced = Object.keys(given).flatMap(replacedBy);
   const before = {
     ...without(tableAt(old, 'runSettings'), [...replaced, ...(isArray ? [] : OF_ARRAYS)]),
     env: without(shared, variables),
@@ -111,6 +115,7 @@ export function inherit(old: TaskSpec, isArray: boolean, named: Settings): Inher
     fields,
     kept,
     oldRoot,
+    ...(given.data === undefined && valueAt(old, 'runSettings.hasProjectData') === true && { hasProjectData: true }),
     ...(named.command.length > 0 && { oldCommand: commandOf(old) }),
   };
 }

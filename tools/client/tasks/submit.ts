@@ -25,6 +25,7 @@ import type { CarriedPart, Comparison } from './continue/plan-types.js';
 import { uploadData } from './data-upload.js';
 import { otherWorkText } from './id-in-use.js';
 import type { Waiting } from './kept-files.js';
+import { withLabels } from './labels.js';
 import { type HashedData, type HashOptions, hashData } from './local-data.js';
 import { findTooNew } from './older-cluster.js';
 import { type PutEnd, putTasks } from './put.js';
@@ -117,6 +118,7 @@ export async function checkTasks(
   await refuseUnsetSecrets(session, name, tasks);
   // A cluster that sets the option has the feature, so this needs no check, and no permission for it.
   tasks = tasks.map((task) => withChunks(task, offersChunks(spec)));
+  tasks = await withLabels(tasks, folders);
   const { carried, notes: continued, ...planned } = await planContinuations(place, { ...submission, tasks }, arrays);
   tasks = planned.tasks;
   const subjectOf = (index: number): string => `${submission.placeOf(index)}: ${tasks[index]?.id}`;

@@ -28,14 +28,15 @@ export const ALL_FLAGS = flagsOf(ALL_OPTIONS);
 export const isRepeatable = ([, , form]: TaskFlag): boolean =>
   form !== undefined && form !== 'number' && form !== 'switch';
 
-const flagName = ([usage]: TaskFlag): string => usage.replace(/ .*/, '');
+export const flagName = ([usage]: TaskFlag): string => usage.replace(/ .*/, '');
 
-function givenValue(flag: TaskFlag, flags: TaskFlags): Value | undefined {
-  const key = flagName(flag)
+/** Returns the name under which the argument parser stores a flag. */
+export const flagKey = (flag: TaskFlag): string =>
+  flagName(flag)
     .slice(2)
     .replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
-  return flags[key] as Value | undefined;
-}
+
+const givenValue = (flag: TaskFlag, flags: TaskFlags): Value | undefined => flags[flagKey(flag)] as Value | undefined;
 
 /** Returns the name of the first of the candidates that the user gave, such as `--memory`. */
 export const firstGivenFlag = (flags: TaskFlags, candidates: readonly TaskFlag[] = TASK_FLAGS): string | undefined =>
@@ -53,6 +54,7 @@ const OTHER_FLAGS = [
   'endpoint',
   'json',
   'wait',
+  'detach',
   'rehearse',
   'exclude',
   'task-limit',

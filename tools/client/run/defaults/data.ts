@@ -1,0 +1,44 @@
+/**
+ * Checks the local data that a project's settings name. `--data` follows links and sends private files with a warning,
+ * which is right only for a path that the user has typed. What `.gitignore` excludes is allowed, because most data is.
+ */
+import { existsSync, realpathSync } from 'node:fs';
+import { relative, resolve } from 'node:path';
+import { messageOf } from '../../../../core/text/error-message.js';
+import { several, show } from '../../../../core/text/format.js';
+import { shellWord } from '../../../../core/text/split-command.js';
+import { UserError } from '../../../../core/text/user-error.js';
+import { type DataFiles, selectData } from '../../tasks/data-files.js';
+import { holdsCredentials } from '../private-files.js';
+import { Project } from '../project.js';
+import { isInside, type SettingsFile } from './file.js';
+
+/** Most people's own rules ignore these, and they appear in any folder. */
+const LITTER = /(^|\/)(\.DS_Store|Thumbs\.db)$|\.pyc$/;
+
+/** @param path from the current folder. @throws UserError */
+export function checkData({ name, folder }: Pick<SettingsFile, 'name' | 'folder'>, path: string): void {
+  const subject = `The data ${show(path)} in ${name}`;
+  const refusal = (reason: string): UserError =>
+    new UserError(
+      `${subject} ${reason}.\nA project's settings cannot send that. If you want to send it, add --data ${shellWord(path)}`,
+    );
+  if (!existsSync(path)) throw new UserError(`${subject} does not exist. Create it, or name other data with --data.`);
+  const real = realpathSync(path);
+  if (real === folder) throw refusal('is the whole project, including its ignored files');
+  if (!isInside(resolve(path), folder) || !isInside(real, folder)) throw refusal('is outside the project');
+  let data: DataFiles;
+  try {
+    data = selectData(path);
+  } catch (error) {
+    throw new UserError(`${subject} cannot be sent: ${messageOf(error)}.`, { cause: error });
+  }
+  const outside = data.followed.filter((link) => !isInside(realpathSync(resolve(real, link)), folder));
+  if (outside.length > 0) throw refusal(`has links that lead out of the project: ${several(outside)}`);
+  const personal = new Set(new Project(folder).personal.filter((one) => !LITTER.test(one)));
+  const found = data.files.filter(
+    (file) => holdsCredentials(folder, file) || personal.has(relative(folder, file.source)),
+  );
+  const names = [...new Set([...data.sensitive, ...found.map((file) => file.path)])];
+  if (names.length > 0) throw refusal(`has files that may be private: ${several(names)}`);
+}

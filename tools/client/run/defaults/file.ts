@@ -1,0 +1,93 @@
+/** Finds and reads a project's settings for `synkti run`: synkti.toml, or `[tool.synkti]` in pyproject.toml. */
+import { lstatSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { dirname, join, relative, sep } from 'node:path';
+import { messageOf } from '../../../../core/text/error-message.js';
+import { shellWord } from '../../../../core/text/split-command.js';
+import { UserError } from '../../../../core/text/user-error.js';
+import { decodeText } from '../../../files/decode.js';
+import { parseToml, valueAt } from '../own-package.js';
+import { directoryIn, projectRoot } from '../project.js';
+import { outerFolders } from '../surroundings.js';
+import { isTable, readSetting, type Setting } from './keys.js';
+
+export interface SettingsFile {
+  /** Its path from the current folder. */
+  readonly name: string;
+  /** Its folder, without links. */
+  readonly folder: string;
+  readonly settings: ReadonlyMap<string, Setting>;
+}
+
+const [OWN, PYPROJECT] = ['synkti.toml', 'pyproject.toml'];
+
+export const isInside = (path: string, folder: string): boolean => path.startsWith(folder + sep);
+
+/** @throws UserError */
+function readText(path: string): string {
+  try {
+    if (!statSync(path).isFile()) throw new Error('it is not a file');
+    const text = decodeText(readFileSync(path));
+    if (!text.ok) throw new Error(text.error);
+    return text.value.replaceAll('\r\n', '\n');
+  } catch (error) {
+    throw new UserError(`Cannot read ${relative('.', path)}: ${messageOf(error)}.`, { cause: error });
+  }
+}
+
+/** A damaged pyproject.toml counts only if it mentions our table, because a run may not need that file at all. */
+function hasTable(path: string): boolean {
+  let text = '';
+  try {
+    text = readText(path);
+    return valueAt(parseToml(text, path), 'tool.synkti') !== undefined;
+  } catch {
+    return /^[ \t]*\[ *tool\.synkti *[.\]]/m.test(text);
+  }
+}
+
+const filesIn = (folder: string): string[] => [
+  ...(lstatSync(join(folder, OWN), { throwIfNoEntry: false }) === undefined ? [] : [join(folder, OWN)]),
+  ...(hasTable(join(folder, PYPROJECT)) ? [join(folder, PYPROJECT)] : []),
+];
+
+/**
+ * Reads the nearest file between the folder in which the program runs and the one that is sent. Files are never merged.
+ * @throws UserError
+ */
+export function findSettings(current: string, project: string, onNote: (text: string) => void): SettingsFile | null {
+  const root = projectRoot(project);
+  const paths: string[] = [];
+  for (let at = join(root, directoryIn(project, current)); at === root || isInside(at, root); at = dirname(at)) {
+    paths.push(...filesIn(at));
+  }
+  const [path, ...others] = paths;
+  if (path === undefined) {
+    const [outer] = outerFolders({ root })
+      .flatMap(filesIn)
+      .map((one) => relative('.', one));
+    if (outer !== undefined) {
+      onNote(
+        `the settings in ${outer} are not used, because they are outside the folder that is sent. To use them, add --project ${shellWord(dirname(outer))}`,
+      );
+    }
+    return null;
+  }
+  const name = relative('.', path);
+  for (const other of others)
+    onNote(`the settings in ${relative('.', other)} are not used, because ${name} takes precedence.`);
+  const text = readText(path);
+  // An error of the parser would print lines of the link's target.
+  if (!isInside(realpathSync(path), root)) {
+    throw new UserError(`${name} is a link to a file outside the project. Replace it with a copy of that file.`);
+  }
+  const all = parseToml(text, name);
+  const [table, source] = path.endsWith(OWN) ? [all, name] : [valueAt(all, 'tool.synkti'), `[tool.synkti] of ${name}`];
+  if (!isTable(table))
+    throw new UserError(`tool.synkti in ${name} must be a table. Start it with the line [tool.synkti].`);
+  const settings = new Map<string, Setting>();
+  for (const [key, value] of Object.entries(table)) {
+    const setting = readSetting(key, value, source);
+    if (setting !== undefined) settings.set(key, setting);
+  }
+  return { name, folder: dirname(path), settings };
+}

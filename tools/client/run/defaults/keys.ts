@@ -1,0 +1,87 @@
+/**
+ * The keys of a project's settings, which are the flags of `synkti run`. The file can come from a stranger's repository,
+ * so a flag is allowed only if it is listed here. A test requires a decision for each flag.
+ */
+import { VARIABLE } from '../../../../core/spec/secrets.js';
+import { show } from '../../../../core/text/format.js';
+import { suggestion } from '../../../../core/text/nearest.js';
+import { UserError } from '../../../../core/text/user-error.js';
+import { ALL_FLAGS, flagName, isRepeatable } from '../../tasks/task-flags.js';
+
+export const ALLOWED_KEYS: readonly string[] = [
+  'cpus memory gpus gpu-memory disk',
+  'data output env secret git',
+  'extra group with setup setup-file image',
+  'checkpoint checkpoint-interval checkpoint-pause notify stop-timeout suspend suspend-interval',
+  'priority retries time-limit time-limit-for expected deadline',
+].flatMap((group) => group.split(' '));
+
+export const REFUSED_KEYS: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    'cluster local profile region endpoint': 'choose where your tasks run',
+    'id continue from-start after results-from attach': 'name tasks',
+    'each array': 'start a sweep',
+    'project workdir': 'choose the folder that is sent',
+    active: "read your shell's environment",
+    'detach wait dry-run rehearse exclude task-limit json no-color': 'change what the command does or prints',
+  }).flatMap(([keys, reason]) => keys.split(' ').map((key) => [key, reason] as const)),
+);
+
+/** A value has the form that the argument parser gives to its flag. */
+export type Setting = true | string | readonly string[];
+
+/** The keys whose flags accept more than a project may say. */
+const LIMITS: Readonly<Record<string, readonly [pattern: RegExp, rule: string]>> = {
+  env: [
+    /^[A-Za-z_]\w*=/,
+    'needs a name and a value for each variable, as in env = { MODE = "fast" }. A project cannot read variables of your shell; pass those with --env NAME',
+  ],
+  secret: [VARIABLE, 'takes only names, as in secret = ["API_TOKEN"]. Pass an ARN with --secret'],
+  with: [
+    /^(conda:)?(?!.*\.(whl|zip|tar|t?gz)\b)\w[\w .,;<>=!~*+'"()[\]-]*$/,
+    'takes only package names and versions, such as "numpy<2". Pass a path or a URL with --with',
+  ],
+  data: [
+    /^(s3:\/\/|(?![~/]|[a-z][a-z0-9+-]+:).)/i,
+    'takes only relative paths inside the project, and s3:// URLs. Pass anything else with --data',
+  ],
+};
+
+export const isTable = (value: unknown): value is Readonly<Record<string, unknown>> =>
+  typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Date);
+
+/** Returns undefined for `false` and for an empty list. @param source names the file. @throws UserError */
+export function readSetting(key: string, value: unknown, source: string): Setting | undefined {
+  const problem = (text: string): UserError => new UserError(`${show(key)} in ${source} ${text}`);
+  const flag = ALLOWED_KEYS.includes(key) ? ALL_FLAGS.find((one) => flagName(one) === `--${key}`) : undefined;
+  if (flag === undefined) throw problem(whyRefused(key));
+  if (flag[2] === 'switch') {
+    if (typeof value !== 'boolean') throw problem('must be true or false.');
+    return value || undefined;
+  }
+  const textOf = (one: unknown): string => {
+    if (typeof one === 'string' || Number.isInteger(one)) return String(one);
+    // TOML would turn the version 3.10 into 3.1.
+    throw problem(
+      `${isRepeatable(flag) ? 'takes only strings in quotes and whole numbers' : 'must be one string in quotes or a whole number'}.`,
+    );
+  };
+  if (!isRepeatable(flag)) return textOf(value);
+  const texts =
+    key === 'env' && isTable(value)
+      ? Object.entries(value).map(([name, one]) => `${name}=${textOf(one)}`)
+      : [value].flat().map(textOf);
+  const limit = LIMITS[key];
+  if (limit !== undefined && !texts.every((text) => limit[0].test(text))) throw problem(`${limit[1]}.`);
+  return texts.length === 0 ? undefined : texts;
+}
+
+function whyRefused(key: string): string {
+  const reason = REFUSED_KEYS.get(key);
+  if (reason !== undefined) {
+    return `is not allowed, because a project's settings cannot ${reason}.\nRemove it, and pass --${key} on the command line.`;
+  }
+  if (['tool', 'synkti', 'run'].includes(key))
+    return 'is not a setting. Remove that header, and keep the keys below it.';
+  return `is not a setting.${suggestion(key, ALLOWED_KEYS) || ` The settings are: ${ALLOWED_KEYS.join(', ')}.`}`;
+}

@@ -1,0 +1,57 @@
+/** Notices that the cluster of followed tasks is gone. Its bucket stays, so the tasks would seem to wait forever. */
+import { classify } from '../../../aws/errors.js';
+import { pickKnown } from '../../../aws/tasks/ids.js';
+import type { QueueReader } from '../../../aws/tasks/reader.js';
+import { isFinal } from '../../../aws/tasks/view.js';
+import { SECOND_MS } from '../../../core/units.js';
+import type { Session } from '../account/session.js';
+import { findCluster } from '../cluster/open.js';
+import type { TaskQueue } from './named-tasks.js';
+
+const CHECK_MS = 10 * SECOND_MS;
+
+export class ClusterDeleted extends Error {
+  /** This is null if the bucket cannot be read any longer. */
+  readonly bucket: string | null;
+  constructor(message: string, bucket: string | null) {
+    super(message);
+    this.bucket = bucket;
+  }
+}
+
+/** Returns null if the cluster exists, or if that is unknown: a problem of SSM must not end the wait. */
+async function findDeletion(session: Session, { cluster, store }: TaskQueue): Promise<string | null> {
+  const deleted = `The cluster "${cluster}" was deleted, so its open tasks will never finish.`;
+  try {
+    const { spec } = await findCluster(session, { cluster }, { needsSize: false });
+    return spec.bucket === store.bucket ? null : `${deleted}\nThe new cluster of that name does not have them.`;
+  } catch (error) {
+    const { cause } = error as Error;
+    return cause !== undefined && classify(cause).code === 'ParameterNotFound' ? deleted : null;
+  }
+}
+
+/** Returns a reader whose `read` throws ClusterDeleted if the named tasks can no longer end. */
+export function watchingCluster(session: Session, queue: TaskQueue): QueueReader {
+  const { reader, store } = queue;
+  // The session itself reports the end of the local cluster.
+  if (session.local !== undefined) return reader;
+  let checkedMs = performance.now();
+  return {
+    ...reader,
+    async read(names) {
+      const isDue = performance.now() - checkedMs >= CHECK_MS;
+      if (isDue) checkedMs = performance.now();
+      // This comes first, so that a task which has ended just before the deletion still delivers its results.
+      const deletion = isDue ? await findDeletion(session, queue) : null;
+      const snapshot = await reader.read(names).catch(async (error: unknown) => {
+        const cause = await findDeletion(session, queue);
+        throw cause === null ? error : new ClusterDeleted(cause, null);
+      });
+      if (deletion === null) return snapshot;
+      const { tasks } = names === undefined ? snapshot : pickKnown(names, snapshot.tasks);
+      if (tasks.every(({ state }) => isFinal(state))) return snapshot;
+      throw new ClusterDeleted(deletion, store.bucket);
+    },
+  };
+}
