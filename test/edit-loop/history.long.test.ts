@@ -1,7 +1,7 @@
 /** What users see of their tasks when the cluster has been deleted. */
-import { DeleteParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
+import { DeleteParameterCommand, PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { submitted } from '../tools/client/tasks/idle-cluster.js';
+import { SPEC, submitted } from '../tools/client/tasks/idle-cluster.js';
 import { clientConfig } from '../tools/emulator/endpoint.js';
 import { type Lab, openLab } from './lab.js';
 
@@ -80,4 +80,23 @@ it('explains what a bucket cannot do', async () => {
   }
   expect((await lab.synkti('tasks', '--bucket', 'absent')).said).toContain('There is no bucket "absent" in us-east-1');
   expect((await lab.synkti('tasks', '--bucket', 'abc/tasks')).said).toContain('without a path');
+});
+
+it.each([
+  ['run --id a --workdir job a.sh', false],
+  ['run --id a --workdir job --cluster training --each X=1,2 --json a.sh', true],
+  ['submit --id a --wait -- true', false],
+])('ends "%s" when the cluster is deleted (created again: %s)', async (line, isReplaced) => {
+  lab.write({ 'a.sh': '' });
+  const running = lab.synkti(...line.split(' '));
+  await submitted(lab.bucket, 'a');
+  const Value = JSON.stringify({ ...SPEC, bucket: 'new-bucket' });
+  await (isReplaced
+    ? ssm.send(new PutParameterCommand({ Name, Value, Type: 'String', Overwrite: true }))
+    : deleteCluster());
+  const { code, said, advice } = await running;
+  expect([code, said.includes('The new cluster')]).toEqual([1, isReplaced]);
+  expect(said).toContain('The cluster "training" was deleted');
+  expect(said).not.toMatch(/The task continues|synkti scale/);
+  expect((await lab.synkti(...(advice[0] ?? []))).out).toContain('canceled');
 });

@@ -10,7 +10,7 @@ import { expect } from 'vitest';
 import { isStuck, type TaskView } from '../../aws/tasks/view.js';
 import { chance, pick, seededRng } from '../../core/rng.js';
 import type { Rng } from '../../core/time.js';
-import { type Lab, MARK, type Ran } from './lab.js';
+import { filesIn, type Lab, MARK, type Ran } from './lab.js';
 import { flagValues, type Member, Model, OPTIONAL, optionsIn } from './model.js';
 
 /** Like make, it derives a file from its data only if the data is newer. */
@@ -191,7 +191,9 @@ export class Player {
     const { said } = await this.#type(['submit', '--id', id, ...SWEEP]);
     expect(await firstOf(id)).toBe(local);
     expect(said, 'A task resumes from a local checkpoint without a word').toContain('ckpt/first');
-    await this.#type(['run', '--id', `${id}r`, ...SWEEP]);
+    await this.#type(['run', '--detach', '--id', `${id}r`, ...SWEEP]);
+    expect((await this.#type(['run', '--attach', `${id}r`])).code).toBe(0);
+    expect(filesIn(join(directory, 'synkti-results', `${id}r`))).toEqual((await this.#lab.get(`${id}r`)).files);
     expect(await firstOf(`${id}r`), 'run sends a local checkpoint').toBe(local + 1);
     const { err, advice } = await this.#type(['submit', '--id', `${id}b`, '--continue', id, ...SWEEP]);
     for (const [line] of err.matchAll(/^ {2}(?!synkti).+/gm)) shell(line);
@@ -333,6 +335,20 @@ export class Player {
     const { files, said } = await this.#lab.get(id);
     const results = members.flatMap(([index, { result }]) => (result === null ? [] : [[`${index}/v`, result]]));
     expect(files, `The results of ${id}`).toEqual(Object.fromEntries(results));
+    const bucket = ['--bucket', this.#lab.bucket.store.bucket];
+    const { out } = await this.#lab.synkti(
+      'tasks',
+      'list',
+      id,
+      '--mine',
+      '--sort',
+      'task',
+      '--state',
+      'done',
+      ...bucket,
+    );
+    const done = members.flatMap(([index, { result }]) => (result === null ? [] : `${id}-${index}`));
+    expect(out.match(/^[\w-]+(?=\S* +done)/gm) ?? [], `The list of ${id}`).toEqual(done.sort());
     const isOld = members.some(([, { isCarried }]) => isCarried);
     expect(said.includes('ran with the old files'), `The download of ${id} says: ${said}`).toBe(isOld);
   }

@@ -25,36 +25,45 @@ import { attach, checkAttachFlags, writeDetached } from './attach.js';
 import { note, planCommand, settingsJson, writePlan } from './describe.js';
 import { finish } from './finish.js';
 
-const EXAMPLES = `  # On this machine, without an AWS account.
+const EXAMPLES = `  # Run on this machine, without an AWS account.
   synkti run --local train.py --lr 0.1
   # Check that the results are the same after an interruption.
   synkti run --rehearse --checkpoint . train.py
-  # In AWS, with a GPU, a folder of data, and a token.
+  # Run in AWS with a GPU, a folder of data, and a secret.
   synkti run --gpus L4:1 --data ./data --secret API_TOKEN train.py
-  # One task for each value of LR.
+  # Run a sweep with one task for each value of LR.
   synkti run --each LR=0.1,0.01 train.py --lr '{LR}'
-  # From a subfolder, with the packages of your active environment.
+  # Run from a subfolder, with the packages of your active environment.
   synkti run --project .. --active fit.ipynb
-  # The task fit has failed. Run your fix from its last checkpoint.
+  # Start a task now, and collect its results later from any machine.
+  synkti run --detach --id fit train.py
+  synkti run --attach fit
+  # After fixing a bug, resume the failed task from its last checkpoint.
   synkti run --continue fit`;
 
 const NOTES = `
-The packages come from the first of these: the script's inline metadata,
-uv.lock, poetry.lock, environment.yml, requirements.txt, pyproject.toml.
-Exit codes: that of the program; 1 the task ended without one; 2 invalid
-arguments; 130 stopped waiting (Ctrl-C). With --rehearse, 0 means that the
-results match.`;
+Synkti installs dependencies from the first of these that it finds: the
+script's inline metadata, uv.lock, poetry.lock, environment.yml,
+requirements.txt, pyproject.toml.
+
+To avoid repeating flags, put lines such as memory = "16G" in synkti.toml, or
+under [tool.synkti] in pyproject.toml. Flags override these settings.
+
+Exit codes: the program's own exit code; 1 the task ended without one, or its
+cluster was deleted; 2 invalid arguments; 130 you stopped waiting (Ctrl-C).
+With --rehearse, 0 means that the results match.`;
 
 /** The help of the flags whose defaults differ from those of `submit`. */
 const HELP = {
-  continue: 'Continue this failed or canceled task with your new files, and with the settings that you do not name.',
-  image: 'Container image; the program is its arguments.',
-  cpus: 'Number of vCPUs to reserve, and of threads for libraries (default: 2).',
-  memory: 'Memory on the node, such as 16G (default: 4GiB).',
+  continue:
+    'Resume a failed or canceled task with your current files. It keeps its settings unless you override them with flags.',
+  image: 'Run this container image. The program and its arguments are passed to the image.',
+  cpus: 'Number of vCPUs to reserve. It also sets the thread count of numerical libraries (default: 2).',
+  memory: 'Memory to reserve, such as 16G (default: 4GiB).',
   output: 'Download only this folder (default: all files that the program writes).',
   retries: 'Number of retries after a failure (default: 0).',
   workdir: 'Send this folder, and run the program in it (default: the current one).',
-  setup: "Shell command that installs the packages, in place of the project's files.",
+  setup: 'Install dependencies with this shell command instead of detecting them.',
 };
 
 type RunFlags = ClusterFlags &
@@ -65,10 +74,13 @@ export function register(program: Command): void {
     .enablePositionalOptions()
     .command('run')
     .description(
-      'Sends the current folder, installs its packages, runs a program, and downloads the files that it wrote into synkti-results/.',
+      'Runs a program on a cluster. Synkti uploads the current folder, installs its dependencies, shows the log, and downloads the files that the program wrote into synkti-results/.',
     )
     .usage('[options] <program> [its arguments...]')
-    .argument('[program...]', "A .py, .ipynb, or .R file, or any command. All later words are the program's.")
+    .argument(
+      '[program...]',
+      'A .py, .ipynb, or .R file, or any command. Everything after it is passed to the program.',
+    )
     .passThroughOptions()
     .addOption(
       new Option('--detach', 'Submit the task, print its ID, and return without waiting.').conflicts([
@@ -85,17 +97,17 @@ export function register(program: Command): void {
         'taskLimit',
       ]),
     )
-    .option('--dry-run', 'Show the choices, and submit nothing.')
+    .option('--dry-run', 'Show the plan without submitting anything.')
     .option(
       '--rehearse',
       'Run the command several times on this machine, interrupt it, and check that its results stay the same.',
     )
     .option(
       '--exclude <pattern>',
-      "With --rehearse: do not compare these files, such as '*.log', or this field, such as 'result.json#eta' (repeatable).",
+      "With --rehearse, leave files such as '*.log', or a JSON field such as 'result.json#eta', out of the comparison (repeatable).",
       collect,
     )
-    .option('--task-limit <time>', 'With --rehearse: longest time for each run (default: 15m for the first).');
+    .option('--task-limit <time>', 'With --rehearse, the time limit for each run (default: 15m for the first).');
   // `run` waits by default, but it takes each flag of `submit`.
   command.addOption(command.createOption('--wait').hideHelp());
   startWithExamples(addClusterOptions(addTaskOptions(command, HELP, ALL_OPTIONS)), EXAMPLES)

@@ -35,26 +35,13 @@ export function checkBucketFlags(flags: BucketFlags, subcommand: string): void {
 export function historyCommands({ region, suggest }: CommandSession, bucket: string, id = 'ID'): string {
   const commands = ['list', `show ${id}`, `logs ${id}`, `get ${id}`];
   const lines = commands.map((words) => `  synkti tasks ${words} --bucket ${bucket} --region ${region}`);
-  return suggest(lines.join('\n')).replace(/ --cluster \S+/g, '');
+  return suggest(lines.join('\n'));
 }
 
-/** Runs a subcommand on a bucket. The commands that it suggests, also in errors, read the same bucket. */
-export async function withBucket(
-  session: CommandSession,
-  name: string,
-  work: (records: Records) => Promise<number>,
-): Promise<number> {
-  const bucket = readBucketName(name);
-  const queue = await openBucket(session, bucket, (text) => writeError(`${wrap(`Note: ${text}`, 80).join('\n')}\n`));
-  const flag = queue.spec === null ? `--bucket ${bucket}` : `--cluster ${queue.cluster}`;
-  const addBucket = (text: string): string =>
-    text.replace(/(?<=^ *|: )synkti tasks [a-z]+\b(?!.* --(bucket|cluster) )/gm, `$& ${flag}`);
-  try {
-    return await work({ ...queue, session: { ...session, suggest: (text) => session.suggest(addBucket(text)) } });
-  } catch (error) {
-    if (error instanceof Error) error.message = addBucket(error.message);
-    throw error;
-  }
+/** @throws UserError */
+export async function openRecords(session: CommandSession, bucket: string): Promise<Records> {
+  const onNote = (text: string): void => writeError(`${wrap(`Note: ${text}`, 80).join('\n')}\n`);
+  return { session, ...(await openBucket(session, readBucketName(bucket), onNote)) };
 }
 
 /** Ends a command whose cluster was deleted while it waited. @returns the exit code. @throws any other error */

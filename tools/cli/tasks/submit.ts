@@ -35,7 +35,7 @@ import { waitForTasks } from './wait.js';
 
 const EXAMPLES = `  # Send the current folder, and install packages once per node.
   synkti submit --workdir . --setup 'pip install numpy' -- python train.py
-  # Four tasks, with each combination of the variables LR and SEED.
+  # Run four tasks, one for each combination of the variables LR and SEED.
   synkti submit --workdir . --each LR=0.1,0.01 --each SEED=1,2 -- python fit.py
   # Continue after interruptions, keep the model, and wait for it.
   synkti submit --workdir . --checkpoint ck --output model --wait -- ./train.sh
@@ -44,8 +44,9 @@ const EXAMPLES = `  # Send the current folder, and install packages once per nod
   make-tasks | synkti submit - --cluster training`;
 
 const NOTES = `
-The flags of a task apply only to a command after --, and not to a file.
-In a value of --each, write a comma as \\, and put the argument in quotes.
+Flags such as --memory apply only to a command after --. In a file, set them on
+each line.
+To use a comma inside a value of --each, write \\, and quote the argument.
 Synkti checks all tasks first. If one is invalid, or if it cannot submit all of
 them, it submits none.
 Exit codes: 0 all tasks are in the queue; 1 AWS failed; 2 invalid task or
@@ -59,9 +60,9 @@ export function register(program: Command): void {
   const command = program
     .command('submit')
     .summary('Submit batch tasks to a cluster.')
-    .description("Adds tasks to a cluster's queue: from a file with JSON lines, or one command after --.")
+    .description("Adds tasks to a cluster's queue. Give one command after --, or a JSON Lines file with many tasks.")
     .usage('[options] <file> | - | -- <command...>')
-    .argument('[file]', 'File with one JSON object per task and line, or - for standard input.')
+    .argument('[file]', 'File with one task per line as a JSON object, or - for standard input.')
     .argument('[command...]', 'Program and arguments after --, run without a shell.')
     .option('--wait', 'Follow the tasks until they end, and exit with their status.');
   startWithExamples(addClusterOptions(addTaskOptions(command)), EXAMPLES)

@@ -36,7 +36,7 @@ import { carriedLines, endText, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
 import { type GetFlags, get } from './get.js';
 import { checkLiveFlags, getLive } from './get-live.js';
-import { BUCKET_OPTION, type BucketFlags, checkBucketFlags, reportDeletion, withBucket } from './history.js';
+import { BUCKET_OPTION, type BucketFlags, checkBucketFlags, openRecords, reportDeletion } from './history.js';
 import { jsonLines } from './json-lines.js';
 import { readStates } from './list.js';
 import { finding, type ListFlags, list, look } from './list-command.js';
@@ -91,8 +91,8 @@ export function register(program: Command): void {
     addPriceOptions(
       tasks
         .command('show')
-        .description('Show why a task waits, what it used and cost, and its last log lines.')
-        .argument('<id>', 'ID of a task, or of an array for its sums and its failed tasks.')
+        .description("Show a task's state, resource usage, cost, and last log lines, or why it is waiting.")
+        .argument('<id>', 'ID of a task or an array. For an array, it shows totals and the failed tasks.')
         .option(...BUCKET_OPTION),
     ),
   ).action(act(show, show));
@@ -108,28 +108,36 @@ export function register(program: Command): void {
       .command('cancel')
       .description('Cancel tasks, including running ones.')
       .argument('<id...>')
-      .option('--keep-files', 'Keep their files for tasks get --kept, and their last marked save for --continue.')
+      .option(
+        '--keep-files',
+        "Keep the tasks' files for tasks get --kept, and their last completed save for --continue.",
+      )
       .option(...IGNORE_UNKNOWN),
   ).action(act((place, ids, flags) => cancel(place, ids, { ...finding(flags), keepFiles: flags.keepFiles })));
   addClusterOptions(
     tasks
       .command('retry')
-      .description('Run ended tasks again from their last checkpoints, with the files that were first submitted.')
-      .argument('<id...>', 'IDs of tasks, or of arrays for their failed and canceled tasks.')
+      .description('Run tasks again from their last checkpoints. A retry uses the original files, not your edits.')
+      .argument('<id...>', 'IDs of tasks or arrays. In an array, the failed and canceled tasks are retried.')
       .option(
         '--from-start',
-        'Start from the beginning, without a checkpoint. Also repeats a whole pipeline, with its arrays.',
+        'Ignore checkpoints and start over. Use this also to repeat tasks, arrays, or pipelines that have succeeded.',
       )
-      .option('--memory <size>', 'Memory on the node for the new run, for example 8GiB (default: as before).'),
+      .option('--memory <size>', 'Memory to reserve for the retry, such as 8GiB (default: as before).'),
   ).action(act((place, ids, flags) => retry(place, ids, flags, finding(flags))));
   addClusterOptions(
     tasks
       .command('logs')
-      .description('Show the output of tasks, also while they run.')
+      .description('Print the logs of running or finished tasks.')
       .argument('<id...>', 'IDs of tasks or arrays. With several tasks, each line starts with its ID.')
       .option('-f, --follow', 'Print new output until the task ends.')
-      .addOption(new Option('--setup', 'Show the output of the setup instead.').conflicts('follow'))
-      .option('--execution <number>', 'Number of an execution, from tasks show (default: the last).')
+      .addOption(
+        new Option('--setup', 'Print the log of the setup, which installs the dependencies.').conflicts('follow'),
+      )
+      .option(
+        '--execution <number>',
+        'Print the log of an earlier execution, as numbered by tasks show (default: the last).',
+      )
       // This is the name of --execution in earlier releases.
       .addOption(new Option('--fence <number>').hideHelp().conflicts('execution'))
       .option(...BUCKET_OPTION),
@@ -152,29 +160,37 @@ function addInsideCommands(tasks: Command): void {
       .allowUnknownOption()
       .description('Run a command inside a running task, without a terminal.')
       .usage('[options] <id> -- <command...>')
-      .argument('[words...]', 'ID of a task; then the command after --. A single word is a line for a shell.')
-      .option('--timeout <time>', 'Longest run time, up to 1h.', '10m'),
+      .argument(
+        '[words...]',
+        'ID of a task, followed by -- and the command. A command given as one quoted argument runs in a shell.',
+      )
+      .option('--timeout <time>', 'Stop the command after this time, which can be up to 1h.', '10m'),
   ).action(act(exec));
   addClusterOptions(
     tasks
       .command('get')
-      .description('Download the output folder of a task that is done, or other files of a task.')
+      .description("Download a task's results, checkpoint, or other files.")
       .argument('<id>', 'ID of a task or an array. Each task of an array gets a subfolder with its index.')
       .argument('[folder]', 'Local folder for the files (default: the ID).')
-      .option('--checkpoint', 'Download the last checkpoint of a task that runs or has failed.')
-      .addOption(choice('--kept', 'Download what a failure, an empty output, or cancel --keep-files has left.'))
+      .option('--checkpoint', 'Download the last checkpoint of a running or failed task.')
+      .addOption(
+        choice(
+          '--kept',
+          'Download the files of a task that failed, left its output folder empty, or was canceled with --keep-files.',
+        ),
+      )
       .addOption(choice('--failed', 'The same as --kept.'))
       .addOption(choice('--live <path>', 'Download a file or folder of a running task.', 'kept', 'failed'))
-      .option('-f, --follow', 'With --live: keep the copy current until the task ends.')
+      .option('-f, --follow', 'With --live, keep downloading changes until the task ends.')
       .option('--force', 'Replace existing files that differ.')
       .option(...BUCKET_OPTION),
   ).action(act((place, ids, flags) => (flags.live === undefined ? get : getLive)(place, ids, flags), get));
   addClusterOptions(
     tasks
       .command('clean')
-      .description('Delete the checkpoints and the kept files that ended tasks have left.')
-      .option('--older-than <time>', 'Minimum time since the task ended.', '30d')
-      .option('--dry-run', 'List the checkpoints and delete nothing.'),
+      .description('Free storage by deleting the checkpoints and leftover files of tasks that have ended.')
+      .option('--older-than <time>', 'Clean up only tasks that ended at least this long ago.', '30d')
+      .option('--dry-run', 'Show what would be deleted without deleting it.'),
   ).action(act(async (place, _, flags) => clean(place, await look(place.reader), flags)));
 }
 
@@ -198,7 +214,7 @@ const act =
     if (command.name() === 'tasks') refuseWords(command);
     process.exitCode = await withSession(flags, async (session) => {
       if (flags.bucket !== undefined && inBucket !== undefined) {
-        return withBucket(session, flags.bucket, (records) => inBucket(records, command.args, flags));
+        return inBucket(await openRecords(session, flags.bucket), command.args, flags);
       }
       const cluster = await openCluster(flags, session, { needsSize: false });
       return await work(

@@ -70,18 +70,27 @@ export async function readCommit(folder: string): Promise<Partial<Labels>> {
   return commit === undefined ? {} : { commit, dirty: /^[^#\n]/m.test(status) };
 }
 
+/** A Python executor packs its folder once and submits it many times, while the user may go on to other commits. */
+const packedCommits = new WeakMap<PackedFolder, Partial<Labels>>();
+
+async function commitOf(packed: PackedFolder | undefined): Promise<Partial<Labels>> {
+  if (packed === undefined) return readCommit('.');
+  const commit = packedCommits.get(packed) ?? (await readCommit(packed.folder));
+  packedCommits.set(packed, commit);
+  return commit;
+}
+
 /** A task gets the commit of the folder that it sends, or else that of the current one. */
 export async function withLabels(tasks: readonly TaskSpec[], folders: readonly PackedFolder[]): Promise<TaskSpec[]> {
-  const paths = new Map(folders.map(({ sha256, folder }) => [sha256, folder]));
-  const folderOf = ({ workdir }: TaskSpec): string => paths.get(workdir?.sha256 ?? '') ?? '.';
+  const packed = new Map(folders.map((folder) => [folder.sha256, folder]));
+  const folderOf = ({ workdir }: TaskSpec): PackedFolder | undefined => packed.get(workdir?.sha256 ?? '');
   const [user, found] = await Promise.all([
     currentUser(),
-    inParallel([...new Set(tasks.map(folderOf))], async (folder) => [folder, await readCommit(folder)] as const),
+    inParallel([...new Set(tasks.map(folderOf))], async (folder) => [folder, await commitOf(folder)] as const),
   ]);
   const commits = new Map(found);
   return tasks.map((task) =>
-    // The calls of a Python executor all have the labels of the files that it has packed at its start.
-    'labels' in task || JSON.stringify(task).length > MAX_SPEC_TEXT - SPARE_TEXT
+    JSON.stringify(task).length > MAX_SPEC_TEXT - SPARE_TEXT
       ? task
       : { ...task, labels: { user, ...commits.get(folderOf(task)) } },
   );

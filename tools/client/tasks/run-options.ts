@@ -40,12 +40,12 @@ export const RUN_FLAGS: Readonly<Record<keyof RunOptions, TaskFlag>> = {
   project: ['--project <folder>', 'Send this parent folder, and run the program in the current one.'],
   resultsFrom: [
     '--results-from <id>',
-    'Wait for this task, and lay its results over the project (repeatable; later ones win).',
+    'Wait for this task, and copy its results into the project before starting (repeatable; later results overwrite earlier ones).',
     'list',
   ],
   git: ['--git', 'Give the task a shallow Git repository at the current commit.', 'switch'],
   active: ['--active', 'Install the packages of your active virtual or conda environment.', 'switch'],
-  extra: ['--extra <name>', "Also install this extra of the project's packages (repeatable).", 'list'],
+  extra: ['--extra <name>', "Also install this extra from the project's optional dependencies (repeatable).", 'list'],
   group: ['--group <name>', 'Also install this dependency group (repeatable).', 'list'],
   with: ['--with <package>', 'Also install this package, or conda:NAME from conda-forge (repeatable).', 'list'],
 };

@@ -135,6 +135,8 @@ export async function readCurrentWaitReason(
     findCluster(session, { cluster }, { needsSize: false }),
     specOf(store, task),
   ]);
+  // A new cluster of the same name has another queue.
+  if (spec.bucket !== store.bucket) return null;
   return readWaitReason({ session, spec, store, reader }, task, taskSpec);
 }
 

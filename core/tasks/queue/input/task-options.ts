@@ -79,30 +79,34 @@ function continuesText(spec: TaskSpec): string | null {
 const OPTIONS = {
   id: {
     read: optional(taskId),
-    flag: ['--id <id>', 'ID of lowercase letters, digits, and hyphens (default: generated).'],
+    flag: ['--id <id>', 'Name for the task, using lowercase letters, digits, and hyphens (default: generated).'],
   },
   continue: {
     read: optional(taskId),
     flag: [
       '--continue <id>',
-      'Start from the last checkpoint of this failed or canceled task, with your new files. For an array, also keep its tasks that are done.',
+      'Resume a failed or canceled task from its last checkpoint, using your current files. In an array, finished tasks are not run again.',
     ],
     feature: 'continue',
     shown: ['Continues', continuesText],
   },
   fromStart: {
     read: (field) => field.boolean(false),
-    flag: ['--from-start', 'With --continue: run the tasks that are not done from the beginning.', 'switch'],
+    flag: ['--from-start', 'With --continue, ignore checkpoints and restart the unfinished tasks.', 'switch'],
   },
   command: { read: optional(input.readCommand) },
   image: {
     read: optional((field) => field.text(IMAGE, 'an image such as "repo/name:tag"')),
-    flag: ['--image <image>', 'Container image; the words after -- are its arguments.'],
+    flag: ['--image <image>', 'Run this container image. The words after -- are passed to it as arguments.'],
   },
   args: { read: optional(input.readArguments) },
   cpus: {
     read: optional(input.readCpus),
-    flag: ['--cpus <number>', 'Number of vCPUs to reserve, and of threads for libraries (default: none).', 'number'],
+    flag: [
+      '--cpus <number>',
+      'Number of vCPUs to reserve. It also sets the thread count of numerical libraries (default: none).',
+      'number',
+    ],
     stored: 'cpus',
     feature: 'cpus',
   },
@@ -110,26 +114,26 @@ const OPTIONS = {
     read: optional((field) => field.integer(0, BOUNDS.gpus)),
     flag: [
       '--gpus <number>',
-      'Number of GPUs, or models and a number, such as L4:1 or A10G,L4:2 (default: 0).',
+      'Number of GPUs, optionally with the models to use, such as L4:1 or A10G,L4:2 (default: 0).',
       'number',
     ],
   },
   gpuModels: { read: optional(readGpuModels), stored: 'gpuModels', feature: 'gpuModels' },
   memory: {
     read: (field, ctx) => (field.absent ? TASK_DEFAULTS.memoryMiB : input.readPositiveSize(field, ctx)),
-    flag: ['--memory <size>', 'Memory on the node, for example 4GiB or 4G (default: 512MiB).', 'number'],
+    flag: ['--memory <size>', 'Memory to reserve, such as 4GiB or 4G (default: 512MiB).', 'number'],
     stored: 'memoryMiB',
   },
   gpuMemory: {
     read: (field, ctx) => (field.absent ? 0 : input.readSize(field, ctx)),
-    flag: ['--gpu-memory <size>', 'GPU memory on the node (default: none).', 'number'],
+    flag: ['--gpu-memory <size>', 'GPU memory to reserve (default: none).', 'number'],
     stored: 'gpuMemoryMiB',
   },
   disk: {
     read: optional(readDiskGiB),
     flag: [
       '--disk <size>',
-      'Disk to reserve on the node, for example 500GiB; needs capacity.maxTaskDisk (default: none).',
+      'Disk space to reserve, such as 500GiB. The cluster must allow it with capacity.maxTaskDisk (default: none).',
     ],
     stored: 'diskGiB',
     feature: 'disk',
@@ -142,22 +146,25 @@ const OPTIONS = {
   },
   timeLimit: {
     read: optional(input.readPositiveDuration),
-    flag: [
-      '--time-limit <time>',
-      'Longest computing time over all executions, such as 10h or 10:00:00; then the task fails.',
-    ],
+    flag: ['--time-limit <time>', 'Fail the task after it has run for this long in total, such as 10h or 10:00:00.'],
     stored: 'timeLimitMs',
     shown: ['Time limit', timeLimitText],
   },
   timeLimitFor: {
     read: optional((field) => field.oneOf('all-work', 'kept-work')),
-    flag: ['--time-limit-for <work>', 'all-work, or kept-work, which omits work that was lost (default: all-work).'],
+    flag: [
+      '--time-limit-for <work>',
+      'What counts toward the time limit: all-work, or kept-work to leave out work that was lost (default: all-work).',
+    ],
     stored: 'timeLimitFor',
     feature: 'timeLimitFor',
   },
   deadline: {
     read: (field, ctx) => (field.absent ? null : input.readDeadline(field, ctx.wallMs)),
-    flag: ['--deadline <time>', 'Deadline: 12h from now, or 2026-11-24T10:00Z; needs --expected.'],
+    flag: [
+      '--deadline <time>',
+      'When the task should be finished, such as 12h (from now) or 2026-11-24T10:00Z. Requires --expected.',
+    ],
     stored: 'deadline',
     shown: ['Deadline', deadlineText],
   },
@@ -165,17 +172,20 @@ const OPTIONS = {
     read: orNull(input.readCheckpoint),
     flag: [
       '--checkpoint <folder>',
-      'Folder with checkpoints in the working folder, or . for all that the task writes.',
+      'Folder where the program saves its checkpoints. It is restored after an interruption. Use . for every file that the task writes.',
     ],
     parts: {
-      interval: ['--checkpoint-interval <time>', 'Longest time between two checkpoints, or none (default: 10m).'],
+      interval: [
+        '--checkpoint-interval <time>',
+        'How often to upload the checkpoint folder, or none to turn off periodic uploads (default: 10m).',
+      ],
       notify: [
         '--notify <how>',
-        'Notification of an interruption: signal, none, or a URL of the task (default: signal).',
+        'How to warn the program of an interruption: signal, none, or a localhost URL that it listens on (default: signal).',
       ],
       pause: [
         '--checkpoint-pause',
-        'Stop the task briefly for each checkpoint, if its files never rest. Some programs fail then.',
+        'Pause the task briefly for each checkpoint. Use this if it writes files constantly. Some programs fail when paused.',
         'switch',
       ],
     },
@@ -186,7 +196,7 @@ const OPTIONS = {
     read: (field) => (field.boolean(false) ? true : undefined),
     flag: [
       '--suspend',
-      'Continue a program without checkpoints on another node, from its memory (experimental).',
+      "Save the program's memory and resume it on another node, so that it needs no checkpoint code (experimental).",
       'switch',
     ],
     stored: 'suspend',
@@ -194,13 +204,16 @@ const OPTIONS = {
   },
   suspendInterval: {
     read: (field) => input.readInterval(field, TASK_DEFAULTS.suspendIntervalMs),
-    flag: ['--suspend-interval <time>', 'Time between two saves of its memory, or none (default: 30m).'],
+    flag: [
+      '--suspend-interval <time>',
+      'How often --suspend saves the memory, or none to turn off periodic saves (default: 30m).',
+    ],
   },
   output: {
     read: (field, ctx) => (field.absent ? undefined : input.readOutput(field, ctx)),
     flag: [
       '--output <folder>',
-      'Folder with the results, or . for all files that the task writes; for synkti tasks get.',
+      'Folder to keep as the result, which you download with synkti tasks get. Use . for every file that the task writes.',
     ],
     stored: 'output',
   },
@@ -216,7 +229,7 @@ const OPTIONS = {
   },
   after: {
     read: optional(input.readAfter),
-    flag: ['--after <id>', 'Start when this task or whole array is done (repeatable, or a,b).', 'list'],
+    flag: ['--after <id>', 'Wait until this task or array has succeeded (repeatable, or separated by commas).', 'list'],
     stored: 'after',
     feature: 'after',
     shown: ['After', ({ after }) => (after === undefined ? null : several(after))],
@@ -225,7 +238,7 @@ const OPTIONS = {
     read: (field) => (field.absent ? [] : input.readDataUrls(field)),
     flag: [
       '--data <place>',
-      'Input: a local folder to upload, s3://bucket/prefix, or task:ID for the output of a task that this one then waits for (repeatable).',
+      'Input data: a local folder to upload, s3://bucket/prefix, or task:ID to wait for another task and read its output (repeatable).',
       'list',
     ],
     stored: 'data',
@@ -243,7 +256,7 @@ const OPTIONS = {
     read: optional(input.readSetupFiles),
     flag: [
       '--setup-file <path>',
-      'File that the setup needs, or none; other changes then do not repeat the setup (repeatable).',
+      'Repeat the setup only when this file changes. Use none if the setup needs no files (repeatable).',
       'list',
     ],
   },
@@ -251,7 +264,7 @@ const OPTIONS = {
     read: input.readEnvironment,
     flag: [
       '--env <name=value>',
-      'Environment variable; NAME alone uses its value in this shell (repeatable).',
+      'Set an environment variable. NAME without a value copies it from your shell (repeatable).',
       'variables',
     ],
     stored: 'environment',
@@ -260,7 +273,7 @@ const OPTIONS = {
     read: optional(input.readSecrets),
     flag: [
       '--secret <name>',
-      'Environment variable from "synkti secrets set", or NAME=ARN for another secret in Secrets Manager (repeatable).',
+      'Pass a secret from "synkti secrets set" as an environment variable. Use NAME=ARN for another secret in Secrets Manager (repeatable).',
       'secrets',
     ],
   },
@@ -269,7 +282,7 @@ const OPTIONS = {
     read: optional(readArray),
     flag: [
       '--array <range>',
-      'Submit equal tasks with these indexes in SYNKTI_ARRAY_INDEX, such as 0-9999, 1,3,5, or 0-20:5. With 0-99%5, at most 5 run at once.',
+      'Run one copy of the task for each index, such as 0-9999, 1,3,5, or 0-20:5. Each copy gets its index in SYNKTI_ARRAY_INDEX. With 0-99%5, at most 5 run at once.',
     ],
     shown: ['Array', ({ maxRunning }) => (maxRunning === undefined ? null : `runs at most ${maxRunning} at once`)],
   },
@@ -277,7 +290,7 @@ const OPTIONS = {
     read: optional(readEach),
     flag: [
       '--each <name=values>',
-      'Submit an array with one task for each value of a variable, such as LR=0.1,0.01. If repeated: for each combination. --array then selects some, or limits them with %5.',
+      'Run a sweep with one task for each value, such as LR=0.1,0.01. Repeat the flag to try every combination. Add --array to run only some of them, or --array %5 to run 5 at a time.',
       'sweep',
     ],
     stored: 'each',
@@ -288,7 +301,7 @@ const OPTIONS = {
     read: (field) => (field.absent ? TASK_DEFAULTS.stopTimeoutMs : input.readStopTimeout(field)),
     flag: [
       '--stop-timeout <time>',
-      'Time between SIGTERM and SIGKILL (default: 30s, and in a drain as long as the upload of a checkpoint allows, at most 2m).',
+      'How long the program has to exit after SIGTERM. When its node shuts down, the default is the time that the checkpoint upload leaves, up to 2m (default: 30s).',
     ],
     stored: 'stopTimeoutMs',
   },
