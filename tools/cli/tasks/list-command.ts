@@ -1,4 +1,5 @@
 /** `synkti tasks list`: selects and orders the tasks, and reads what their table needs. */
+import type { Command } from 'commander';
 import type { QueueReader, Snapshot } from '../../../aws/tasks/reader.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { countText } from '../../../core/text/format.js';
@@ -7,6 +8,7 @@ import { type FindOptions, findTasks } from '../../client/tasks/named-tasks.js';
 import { type ResultRow, readResultRows } from '../../client/tasks/results.js';
 import { terminalWidth } from '../table.js';
 import { writeError, writeOut } from '../terminal.js';
+import { BUCKET_OPTION } from './history.js';
 import {
   inIndexOrder,
   inOrder,
@@ -29,6 +31,20 @@ export interface ListFlags {
   readonly all?: boolean;
   readonly ignoreUnknown?: boolean;
 }
+
+export const addListOptions = (command: Command): Command =>
+  command
+    .option(
+      '--state <states>',
+      'List only tasks in these states, separated by commas: waiting, running, done, failed, canceled.',
+    )
+    .option('--mine', 'List only the tasks that you submitted.')
+    .option(
+      '--sort <field>',
+      'Sort by a result, a sweep variable, or a column. For descending order, write --sort=-FIELD.',
+    )
+    .option('--all', 'List all tasks, not only the first 50.')
+    .option(...BUCKET_OPTION);
 
 /** Programs poll the JSON list, so a long queue must not cost a request for each of its tasks. */
 const MAX_LABEL_REQUESTS = 100;

@@ -39,7 +39,7 @@ import { checkLiveFlags, getLive } from './get-live.js';
 import { BUCKET_OPTION, type BucketFlags, checkBucketFlags, openRecords, reportDeletion } from './history.js';
 import { jsonLines } from './json-lines.js';
 import { readStates } from './list.js';
-import { finding, type ListFlags, list, look } from './list-command.js';
+import { addListOptions, finding, type ListFlags, list, look } from './list-command.js';
 import { writeTasksJson } from './list-json.js';
 import { writeLog, writeLogs, writeSetupLog } from './logs.js';
 import type { Place, Records } from './place.js';
@@ -50,20 +50,6 @@ import { credentialsNote, exposuresIn, keptAdvice, keptJson, warnOfLeftFiles, wi
 import { reportWaits } from './wait-reasons.js';
 
 const IGNORE_UNKNOWN = ['--ignore-unknown', 'Report IDs that do not exist, and continue with the others.'] as const;
-
-const addListOptions = (command: Command): Command =>
-  command
-    .option(
-      '--state <states>',
-      'List only tasks in these states, separated by commas: waiting, running, done, failed, canceled.',
-    )
-    .option('--mine', 'List only the tasks that you submitted.')
-    .option(
-      '--sort <field>',
-      'Sort by a result, a sweep variable, or a column. For descending order, write --sort=-FIELD.',
-    )
-    .option('--all', 'List all tasks, not only the first 50.')
-    .option(...BUCKET_OPTION);
 
 /** `synkti tasks`: lists and manages the tasks of a cluster. */
 export function register(program: Command): void {
