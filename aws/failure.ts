@@ -89,6 +89,7 @@ const S3_PERMISSIONS: Readonly<Record<string, string>> = {
   ListObjectsV2: 'ListBucket',
   HeadObject: 'GetObject',
   HeadBucket: 'ListBucket',
+  GetBucketEncryption: 'GetEncryptionConfiguration',
   ListObjectVersions: 'ListBucketVersions',
   DeleteObjects: 'DeleteObject',
 };

@@ -214,7 +214,7 @@ export function transferWith(
 }
 
 /** S3 names the Region of a bucket in a header when it refuses a request that was sent to another one. */
-function bucketRegionIn(error: unknown): string | null {
+export function bucketRegionIn(error: unknown): string | null {
   const { $response } = Object(error) as { readonly $response?: { readonly headers?: Record<string, string> } };
   const region = $response?.headers?.['x-amz-bucket-region'] ?? '';
   return /^[a-z]+(-[a-z]+)+-\d+$/.test(region) ? region : null;

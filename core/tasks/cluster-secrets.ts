@@ -12,6 +12,10 @@ export const secretPrefix = (cluster: string): string => `synkti/${cluster}/task
 
 export const clusterSecretId = (cluster: string, name: string): string => `${secretPrefix(cluster)}${name}`;
 
+/** Returns the name of the cluster's secret to which a partial ARN refers, as those of `synkti up --secret` do. */
+export const clusterSecretIn = (cluster: string, arn: string): string | undefined =>
+  arn.split(`:secret:${secretPrefix(cluster)}`)[1];
+
 /** Maps each secret variable of a task to an ARN, or to its own name if the secret is one of the cluster. */
 export const secretsOfTask = ({ secrets, clusterSecrets = [] }: TaskSpec): Readonly<Record<string, string>> => ({
   ...secrets,

@@ -1,7 +1,7 @@
 /** Says what to do if a node cannot read a secret for a task. AWS's own message names only the missing permission. */
 import type { CloudError } from '../cloud/calls.js';
 import { parseSecret, VARIABLE } from '../spec/secrets.js';
-import { setSecretCommand } from './cluster-secrets.js';
+import { clusterSecretIn, setSecretCommand } from './cluster-secrets.js';
 
 /** Secrets Manager adds six random letters and digits to a name. A last word in lowercase is more likely the name's own. */
 export const RANDOM_SUFFIX = /-(?![a-z]{6})[A-Za-z0-9]{6}$/;
@@ -11,10 +11,11 @@ export const RANDOM_SUFFIX = /-(?![a-z]{6})[A-Za-z0-9]{6}$/;
  * @returns null if the error suggests no fix
  */
 export function secretAdvice(cluster: string, reference: string, { code, message }: CloudError): string | null {
-  if (VARIABLE.test(reference)) {
+  const name = clusterSecretIn(cluster, reference) ?? reference;
+  if (VARIABLE.test(name)) {
     // A secret that is scheduled for deletion gives InvalidRequestException.
     const isMissing = code === 'ResourceNotFoundException' || code === 'InvalidRequestException';
-    return isMissing ? `Set the secret, and retry the task: ${setSecretCommand(cluster, reference)}` : null;
+    return isMissing ? `Set the secret, and retry the task: ${setSecretCommand(cluster, name)}` : null;
   }
   const arn = parseSecret(reference)?.secretId;
   if (arn === undefined || !code.startsWith('AccessDenied')) return null;

@@ -10,7 +10,7 @@ import { dearestMix, IDLE_USD_PER_MONTH, rootVolumeOf } from '../../tools/client
 import { ALL_TYPES, chooseTypes, GPU_MODELS } from '../../tools/client/up/instance-types.js';
 import { MAX_NODES } from '../../tools/client/up/settings.js';
 import { complaints } from './synth.js';
-import { stackOfUp } from './up-app.js';
+import { PLAIN, stackOfUp } from './up-app.js';
 
 const region = 'us-east-1';
 const zones = [...'abcdef'].map((letter) => region + letter);
@@ -28,7 +28,7 @@ it.each<[readonly string[], number]>([
 ])('writes a valid app for the GPUs %j and %d vCPUs, in six zones', (gpus, maxVcpus) => {
   const types = chooseTypes(gpus, maxVcpus, { region, zones, types: ALL_TYPES });
   expect([gpuModelsOf(types), types.every(hasGpus)]).toEqual([[...gpus].sort(), false]);
-  const record = { release: '0.7.0', gpus, maxVcpus, python: '3.13', zones, types };
+  const record = { ...PLAIN, release: '0.7.0', gpus, maxVcpus, python: '3.13', zones, types };
   const cluster = { cluster: 'a'.repeat(24), account: '123456789012', region, record };
   const stack = stackOfUp(cluster, mkdtempSync(join(root, 'out-')));
   const template = Template.fromStack(stack);

@@ -3,14 +3,22 @@ import * as cdk from 'aws-cdk-lib';
 import * as synkti from '../../lib/index.js';
 import { appContext, appSource, marksSource, type UpCluster } from '../../tools/cli/up/app.js';
 import { packageRoot } from '../../tools/client/own-files.js';
+import { DEFAULT_QUALIFIER } from '../../tools/client/up/bootstrap.js';
+import { NO_TEAM_SETTINGS } from '../../tools/client/up/team-settings.js';
 import { newApp, quickly } from './synth.js';
+
+/** The fields of a record that `up` fills if the user sets none of the flags for teams. */
+export const PLAIN = { ...NO_TEAM_SETTINGS, qualifier: DEFAULT_QUALIFIER };
 
 export function stackOfUp(cluster: UpCluster, outdir: string): cdk.Stack {
   const app = newApp({ outdir, context: JSON.parse(appContext(cluster)) });
   const source = appSource(cluster, packageRoot())
-    .replace(/^import .*/gm, '')
+    .replace(
+      /^import (.*) from (.*);/gm,
+      (_, names, from) => `const ${names.replaceAll(' as ', ': ')} = modules[${from}];`,
+    )
     .replace('new App()', 'app');
-  const names = { ...synkti, app, ec2: cdk.aws_ec2, Size: cdk.Size, Stack: cdk.Stack };
+  const names = { app, modules: { 'aws-cdk-lib': cdk, synkti } };
   const run = new Function(...Object.keys(names), `${source}${marksSource(cluster.record)}return stack;`);
   return quickly(() => run(...Object.values(names)));
 }

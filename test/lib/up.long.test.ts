@@ -19,19 +19,28 @@ import { findStack } from '../../tools/client/account/stacks.js';
 import { openCluster } from '../../tools/client/cluster/open.js';
 import { readSubmission } from '../../tools/client/tasks/submission.js';
 import { checkTasks } from '../../tools/client/tasks/submit.js';
-import { originOf } from '../../tools/client/up/origin.js';
+import { originOf, upAttributes } from '../../tools/client/up/origin.js';
 import { planUp } from '../../tools/client/up/plan.js';
 import { METADATA_KEY, type UpRecord } from '../../tools/client/up/stack.js';
+import { bucketsOf } from '../../tools/client/up/team-settings.js';
 import { type AwsEmulator, startEmulator } from '../../tools/emulator/emulator.js';
 import { offerTypesOfUp } from '../../tools/rehearsal/stage.js';
 import { specOf } from '../core/fixtures.js';
 import { specOf as taskOf } from '../tools/client/tasks/fake-queue.js';
-import { stackOfUp } from './up-app.js';
+import { PLAIN, stackOfUp } from './up-app.js';
 
 const root = mkdtempSync(join(tmpdir(), 'synkti-up-'));
 const [StackName, zone, subnetId] = ['synkti-default', 'us-east-1a', 'subnet-0123456789abcdef0'];
 const base = specOf({ cluster: 'default' });
-const SMALL = { release: '0.9.0', gpus: [], maxVcpus: 5, python: '3.13', zones: [zone], types: ['m6i.xlarge'] };
+const SMALL = {
+  ...PLAIN,
+  release: '0.9.0',
+  gpus: [],
+  maxVcpus: 5,
+  python: '3.13',
+  zones: [zone],
+  types: ['m6i.xlarge'],
+};
 const WITH_T4 = { ...SMALL, gpus: ['T4'], types: ['m6i.xlarge', 'g4dn.xlarge'] };
 const release = (version = SMALL.release) => ({ ...ownPackage(), version });
 
@@ -66,7 +75,7 @@ afterEach(async () => {
 afterAll(() => rmSync(root, { recursive: true }));
 
 async function deploy(record: UpRecord, { isOfApp = false, fails = false } = {}): Promise<void> {
-  const environment = { SYNKTI_PYTHON: record.python };
+  const environment = { SYNKTI_PYTHON: record.python, SYNKTI_DATA_BUCKETS: bucketsOf(record).join(' ') };
   const spec = {
     ...base,
     desired: 0,
@@ -84,7 +93,7 @@ async function deploy(record: UpRecord, { isOfApp = false, fails = false } = {})
     Resources: {
       Bucket: { Type: 'AWS::S3::Bucket', DeletionPolicy: 'Retain', Properties: { BucketName: base.bucket } },
       Spec: parameter('spec', JSON.stringify(spec)),
-      Attributes: parameter(fails ? 'spec' : 'attributes', `a,features=${isOfApp ? '' : `,up=${record.release}`}`),
+      Attributes: parameter(fails ? 'spec' : 'attributes', `a,features=${isOfApp ? '' : upAttributes(record)}`),
     },
   });
   const client = await session.client('cloudformation');
@@ -106,8 +115,8 @@ const runUp = (flags: UpFlags, { own = release(), meanwhile = async () => {}, fa
     return { directory: assembly ?? '', cdk, remove: () => {} };
   });
 
-async function submit(): Promise<void> {
-  const task = taskOf('train', { cpus: 4 });
+async function submit(data: string[] = []): Promise<void> {
+  const task = taskOf('train', { cpus: 4, data });
   const object = { Bucket: base.bucket, Key: openKey(task), Body: JSON.stringify(task) };
   await (await session.client('s3')).send(new PutObjectCommand(object));
 }
@@ -131,21 +140,25 @@ it.each([
 });
 
 it.each<[UpFlags, string]>([
-  [{ gpus: 'L4:1' }, 'Each task names its own number'],
+  [{ gpus: 'L4:1' }, 'You choose the number of GPUs'],
   [{ gpus: '' }, 'takes models'],
-  [{ gpus: 'b200' }, 'B200 needs an app'],
+  [{ gpus: 'b200' }, 'B200 requires a CDK app'],
   [{ gpus: 'H200' }, 'us-east-1 has no instance type with the GPU model H200'],
   [{ gpus: 'A100', maxVcpus: '5' }, 'Use --max-vcpus 96'],
   [{ maxVcpus: '1' }, 'from 2 to'],
   [{ maxVcpus: '2.000' }, 'a whole number'],
   [{ python: '3.9' }, 'Use one of 3.11'],
+  [{ writeBucket: 'absent' }, 'The bucket absent does not exist'],
+  [{ policy: 'arn:aws:iam::aws:policy/Absent' }, 'Absent does not exist'],
+  [{ subnets: 'subnet-0000000a' }, 'no subnet subnet-0000000a in us-east-1'],
+  [{ secret: 'TOKEN' }, 'synkti secrets set TOKEN --cluster default'],
 ])('refuses %j', (flags, message) => expect(runUp(flags)).rejects.toThrow(message));
 
 it('upgrades in a step of its own, and refuses a newer release', async () => {
   await deploy(SMALL);
   const own = release('0.10.0');
-  await expect(runUp({ gpus: 'L4' }, { own })).rejects.toThrow('An upgrade is a step of its own');
-  await expect(appOfCluster('default', {}, own)).rejects.toThrow('An upgrade is a step of its own');
+  await expect(runUp({ gpus: 'L4' }, { own })).rejects.toThrow('Upgrade the cluster first');
+  await expect(appOfCluster('default', {}, own)).rejects.toThrow('Upgrade the cluster first');
   await expect(runUp({ yes: false, json: true }, { own })).rejects.toThrow('--yes');
   await runUp({ json: true }, { own });
   expect(printed.stderr).toContain('Synkti   0.9.0 -> 0.10.0');
@@ -164,6 +177,96 @@ it('notices a task or a deployment that arrives while it prepares', async () => 
   expect(printed.stdout).toMatch(/T4 -> none[\s\S]*no new node could run train/);
 });
 
+it('warns of a task that arrives while it prepares, if the change would strand it', async () => {
+  await deploy({ ...SMALL, readBuckets: ['data'] });
+  await runUp({ readBucket: 'none' }, { meanwhile: () => submit(['s3://data/a']) });
+  expect(printed.stdout).toMatch(/data \(will be removed\)[\s\S]*in the meantime[\s\S]*no new node could run train/);
+});
+
+it("keeps a team's settings, and never moves a cluster", async () => {
+  emulator.s3.createBucket('data');
+  await runUp({
+    subnets: subnetId,
+    gpus: 'L4',
+    maxVcpus: '4',
+    readBucket: 'data',
+    tag: 'team=ml',
+    systemPackages: 'jq',
+  });
+  expect(printed.stdout).toMatch(/in us-east-1a, through igw-[\s\S]*can read .*\n {2}data\n[\s\S]*Everyone who/);
+  await expect(runUp({ subnets: 'none' })).rejects.toThrow('applies only when a cluster is created');
+  await expect(runUp({ readBucket: base.bucket })).rejects.toThrow("the cluster's own bucket");
+  printed.stdout = '';
+  await runUp({ subnets: subnetId, tag: 'none', json: true });
+  const kept = { readBuckets: ['data'], systemPackages: ['jq'], network: { subnets: [{ subnetId }] } };
+  expect(JSON.parse(printed.stdout)).toMatchObject({ ...kept, action: 'change', tags: [] });
+});
+
+/** @param versions the qualifier of each parameter of the stack. A repeated one makes its creation fail */
+async function bootstrap(parameters: Record<string, string>, versions: string[], Value = '30'): Promise<void> {
+  const TemplateBody = JSON.stringify({
+    Parameters: Object.fromEntries(Object.keys(parameters).map((key) => [key, { Type: 'String' }])),
+    Resources: Object.fromEntries(
+      versions.map((qualifier, index) => [
+        `Version${index}`,
+        {
+          Type: 'AWS::SSM::Parameter',
+          Properties: { Name: `/cdk-bootstrap/${qualifier}/version`, Type: 'String', Value },
+        },
+      ]),
+    ),
+  });
+  const Parameters = Object.entries(parameters).map(([ParameterKey, ParameterValue]) => ({
+    ParameterKey,
+    ParameterValue,
+  }));
+  const client = await session.client('cloudformation');
+  await client.send(new CreateStackCommand({ StackName: 'CDKToolkit', TemplateBody, Parameters }));
+  await expect.poll(async () => (await findStack(client, 'CDKToolkit'))?.StackStatus).toMatch(/_COMPLETE$/);
+}
+
+it("uses the qualifier of a company's bootstrap", async () => {
+  await bootstrap({ Qualifier: 'company' }, ['company']);
+  const plan = await planUp(session, { cluster: 'default', named: {}, release: '0.9.0', ownPython: null });
+  expect(plan).toMatchObject({ bootstrap: 'ready', after: { qualifier: 'company' } });
+});
+
+it.each<[string, ...Parameters<typeof bootstrap>]>([
+  ['has no qualifier', {}, ['other'], '30'],
+  ['/cdk-bootstrap/company/version is missing', { Qualifier: 'company' }, ['other'], '30'],
+  ['ROLLBACK_COMPLETE', { Qualifier: 'company' }, ['company', 'company'], '30'],
+  ['has a custom name', { Qualifier: 'company', FileAssetsBucketName: 'ours' }, ['company'], '30'],
+  ['Fix the problem above', { Qualifier: 'hnb659fds' }, ['hnb659fds'], '5'],
+])('leaves an unusable bootstrap stack alone: %s', async (message, ...stack) => {
+  await bootstrap(...stack);
+  await expect(runUp({})).rejects.toThrow(message);
+  expect(calls).toEqual([]);
+});
+
+it('leaves a bootstrap stack alone that appears while it prepares', async () => {
+  const meanwhile = () => bootstrap({ Qualifier: 'company' }, ['company']);
+  await expect(runUp({}, { meanwhile })).rejects.toThrow('changed meanwhile');
+  expect(calls).toEqual([]);
+});
+
+it('repeats a bootstrap that has failed, and says so', async () => {
+  await bootstrap({ Qualifier: 'hnb659fds' }, ['hnb659fds', 'hnb659fds']);
+  await runUp({});
+  expect([calls.length, printed.stdout]).toEqual([
+    2,
+    expect.stringContaining('replaces the existing stack CDKToolkit'),
+  ]);
+});
+
+it("leads the next steps of the cluster's app to the same endpoint", async () => {
+  await deploy(SMALL);
+  const { endpoint } = emulator;
+  expect(await appOfCluster('default', { endpoint }, release())).toMatchObject({
+    variables: [`AWS_ENDPOINT_URL=${endpoint}`],
+    firstUse: [expect.stringContaining(`--endpoint ${endpoint}`)],
+  });
+});
+
 it('refuses a stack that an app has deployed last', async () => {
   const origin = async () => originOf(await openCluster({ cluster: 'default' }, session, { needsSize: false }));
   await deploy(SMALL);
@@ -174,13 +277,13 @@ it('refuses a stack that an app has deployed last', async () => {
   ]);
   await deploy(SMALL, { isOfApp: true });
   expect(await origin()).toMatchObject({ python: '3.13', isFromUp: false });
-  await expect(runUp({})).rejects.toThrow('did not deploy it last');
-  await expect(down({ yes: true })).rejects.toThrow('did not deploy it last');
+  await expect(runUp({})).rejects.toThrow('is managed by a CDK app');
+  await expect(down({ yes: true })).rejects.toThrow('is managed by a CDK app');
 });
 
 it('refuses a cluster of that name in another stack', async () => {
   emulator.parameters.put({ Name: '/synkti/default/spec', Type: 'String', Value: '{}', Overwrite: false });
-  await expect(runUp({})).rejects.toThrow('The cluster "default" in us-east-1 belongs to an app');
+  await expect(runUp({})).rejects.toThrow('The cluster "default" in us-east-1 is managed by a CDK app');
 });
 
 it('can repeat or delete a creation that failed, and names its bucket', async () => {
@@ -200,6 +303,11 @@ it.each<[UpRecord, object, RegExp]>([
   [WITH_T4, { gpus: 'RTX PRO 4500:1' }, /--gpus 'RTX PRO 4500,T4' --max-vcpus 8$/],
   [WITH_T4, { gpus: '2' }, /default --max-vcpus 48$/],
   [WITH_T4, { gpus: 'L5:1' }, /unknown GPU model L5/],
+  [
+    { ...SMALL, readBuckets: ['old'], writeBuckets: ['out'] },
+    { data: ['s3://out/a', 's3://new/a'] },
+    /--read-bucket new,old$/,
+  ],
   [SMALL, { cpus: '12' }, /default --max-vcpus 16$/],
   [SMALL, { cpus: '64' }, /init tasks --from default$/],
   [WITH_T4, { cpus: '40' }, /init tasks --from default$/],

@@ -136,7 +136,7 @@ async function upThenApp(user: User): Promise<void> {
   );
 
   for (const name of ['up', 'down']) {
-    shows(user, `synkti ${name} lab --yes`, /did not deploy it last/, `${name} refuses the stack of the app`, 2);
+    shows(user, `synkti ${name} lab --yes`, /managed\s+by\s+a\s+CDK\s+app/, `${name} refuses the stack of the app`, 2);
   }
   shows(user, 'synkti submit --cluster lab --gpus T4 -- true', /instanceTypes\.\n$/, 'the advice is for the app', 2);
   shows(user, `${npm} destroy -- --force --app cdk.out`, /synkti-lab: destroyed/, 'the app deletes the cluster');

@@ -12,8 +12,9 @@ let emulator: AwsEmulator;
 beforeAll(async () => {
   const zones = [{ name: 'us-east-1a', subnetId: 'subnet-a' }];
   emulator = await startEmulator({ seed: 1, zones, pools: [], machine: null });
+  const secrets = { INDEX: 'arn:aws:secretsmanager:us-east-1:123456789012:secret:synkti/train/tasks/INDEX' };
   const specs = [
-    { ...specOf({ cluster: 'train' }), workloads: [{ kind: 'tasks', name: 'tasks', memoryMiB: 4_096 }] },
+    { ...specOf({ cluster: 'train' }), workloads: [{ kind: 'tasks', name: 'tasks', memoryMiB: 4_096, secrets }] },
     specOf({ cluster: 'web' }),
   ];
   for (const spec of specs) {
@@ -79,7 +80,6 @@ describe('the commands', () => {
     ['secrets set BAD', Buffer.from([0xff]), 'not text'],
     ['secrets set BAD', 'x'.repeat(65_537), 'too long'],
     ['secrets set BAD --cluster web', 'planted', 'does not run tasks'],
-    ['secrets set BAD --cluster trian', 'planted', 'not found'],
     ['secrets get BAD', '', 'see: synkti help secrets'],
     ['secrets --cluster web set BAD', 'planted', 'does not run tasks'],
     ['secrets delete BAD', '', 'has no secret BAD'],
@@ -91,6 +91,21 @@ describe('the commands', () => {
     expect([code, err.replace(/\s+/g, ' ')]).toEqual([2, expect.stringContaining(text)]);
     expect(`${out}${err}`).not.toContain('planted');
     expect(emulator.secrets.find('synkti/train/tasks/BAD')).toBeNull();
+  });
+
+  it('store a secret for a cluster that does not exist yet, and say so', async () => {
+    const { code, err } = await synkti('secrets set EARLY --cluster trian', 'planted');
+    expect([code, emulator.secrets.read('synkti/trian/tasks/EARLY').SecretString]).toEqual([0, 'planted']);
+    expect(err).toMatch(/no cluster "trian".*exist: train.*synkti up --cluster trian --secret EARLY\n/s);
+  });
+
+  it('warn if every task needs the deleted secret', async () => {
+    const errors: string[] = [];
+    for (const name of ['INDEX', 'OTHER']) {
+      emulator.secrets.create(`synkti/train/tasks/${name}`, { SecretString: 'x' });
+      errors.push((await synkti(`secrets delete ${name}`)).err);
+    }
+    expect(errors.map((text) => text.includes('new tasks will fail'))).toEqual([true, false]);
   });
 
   it('list and delete the secrets of a cluster that no longer exists', async () => {

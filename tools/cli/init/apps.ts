@@ -21,6 +21,8 @@ export interface App {
   readonly firstUse: readonly [command: string, comment?: string];
   /** This names the account and the Region, if `up` has deployed the cluster. */
   readonly deployedIn?: string;
+  /** These assignments lead the next commands to that cluster. Unlike flags, they reach all programs of a script. */
+  readonly variables?: readonly string[];
 }
 
 const NAME_LINE = /^const name = '(.*)';$/m;

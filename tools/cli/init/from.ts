@@ -1,5 +1,6 @@
 /** `synkti init tasks --from NAME`: the app of a cluster that `up` has deployed. */
 
+import { shellWord } from '../../../core/text/split-command.js';
 import { clusterNameIn } from '../../client/cluster/open.js';
 import { readIdentity } from '../../client/doctor/gather.js';
 import { upgradeFirst } from '../../client/up/plan.js';
@@ -25,6 +26,18 @@ export function appOfCluster(name: string, flags: SessionFlags, { root, version 
       ...usual.files.map((file) => (file.path === 'app.ts' ? { ...file, text: appSource(deployed, root) } : file)),
       { path: 'cdk.context.json', text: appContext(deployed), purpose: 'the zones of the cluster; commit it' },
     ];
-    return { ...usual, cluster, files, deployedIn: `account ${account}, Region ${session.region}` };
+    const given = { AWS_PROFILE: flags.profile, AWS_REGION: flags.region, AWS_ENDPOINT_URL: flags.endpoint };
+    const variables = Object.entries(given).flatMap(([key, value]) => (value ? `${key}=${shellWord(value)}` : []));
+    const firstUse = [
+      session.suggest(`  npx synkti run --cluster ${cluster} --checkpoint ckpt --output model job/train.py`).trim(),
+    ] as const;
+    return {
+      ...usual,
+      cluster,
+      files,
+      variables,
+      firstUse,
+      deployedIn: `account ${account}, Region ${session.region}`,
+    };
   });
 }

@@ -116,12 +116,13 @@ const SAME_NAME = 'A deployment replaces any app of the same name in that Region
 const placeText = async (app: App): Promise<string> =>
   app.deployedIn === undefined
     ? `${await regionText(app)} ${SAME_NAME}`
-    : `This is the app of the cluster "${app.cluster}" in ${app.deployedIn}. If these are not your defaults, set AWS_PROFILE and AWS_REGION. Its deployment replaces nothing. From then on, up and down refuse the cluster.`;
+    : `This is the app of the cluster "${app.cluster}" in ${app.deployedIn}. If these are not your defaults, set AWS_PROFILE and AWS_REGION. Deploying the app replaces nothing. After that, the app manages the cluster, so up and down no longer work on it.`;
 
-function summary({ firstUse }: App, changes: readonly Change[], prefix: string, place: string): string {
+function summary({ firstUse, variables = [] }: App, changes: readonly Change[], prefix: string, place: string): string {
   const step = (command: string, comment?: string): string =>
-    `  ${comment === undefined ? command : `${command.padEnd(prefix.length + 20)}# ${comment}`}`;
-  const script = (name: string, comment: string): string => step(`npm run ${prefix}${name}`, comment);
+    `  ${comment === undefined ? command : `${command.padEnd(prefix.length + 19)} # ${comment}`}`;
+  const script = (name: string, comment: string): string =>
+    step([...(name === 'rehearse' ? [] : variables), `npm run ${prefix}${name}`].join(' '), comment);
   return [
     changes.length === 0 ? 'This folder already has the app. Nothing was changed.' : 'Wrote an app that you can edit:',
     ...changes.map(([path, what]) => `  ${path.padEnd(18)} ${what}`),

@@ -1,14 +1,19 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
+import { classify } from '../../../aws/errors.js';
 import { tasksOf } from '../../../aws/tasks/room.js';
 import { VARIABLE } from '../../../core/spec/secrets.js';
-import { setSecretCommand } from '../../../core/tasks/cluster-secrets.js';
-import { columns, timeText } from '../../../core/text/format.js';
+import type { Spec } from '../../../core/spec/spec.js';
+import { clusterSecretIn, setSecretCommand } from '../../../core/tasks/cluster-secrets.js';
+import { columns, several, timeText } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
-import { clusterNameIn, findCluster } from '../../client/cluster/open.js';
+import { clusterNameIn, findCluster, listClusters } from '../../client/cluster/open.js';
 import { deleteSecret, listSecrets, RECOVERY_DAYS, type SecretStore, setSecret } from '../../client/cluster/secrets.js';
+import { originOf } from '../../client/up/origin.js';
+import { DEFAULT_NAME, upCommand } from '../../client/up/settings.js';
 import { addClusterOptions, type ClusterFlags } from '../flags.js';
 import { type CommandSession, printResult, withSession } from '../session.js';
+import { writeError } from '../terminal.js';
 import { readValue } from './value.js';
 
 const EXIT_CODES = `Exit codes: 0 success; 1 AWS failed; 2 invalid arguments, credentials, or
@@ -25,10 +30,11 @@ const SET_EXAMPLES = `
 Examples:
   synkti secrets set API_TOKEN
   synkti secrets set API_TOKEN < token.txt
-  synkti submit --secret API_TOKEN --workdir . -- python train.py
+  synkti run --secret API_TOKEN train.py
 
-A value of one line is stored without its line end. Everyone who can submit
-tasks to the cluster can use the secret.`;
+A single line is stored without its trailing newline. Everyone who can submit
+tasks to the cluster can use the secret. With --cluster, you can store a secret
+before the cluster exists.`;
 
 const LIST_EXAMPLES = `
 Examples:
@@ -81,21 +87,62 @@ function nameIn([name = '', ...others]: readonly string[]): string {
 
 const set: Work = async (session, flags, words) => {
   const name = nameIn(words);
-  const { name: cluster, spec } = await findCluster(session, flags, { needsSize: false });
+  const { cluster, spec } = await findOrName(session, flags);
   // No node of a cluster without tasks could read the secret.
-  tasksOf(spec);
+  if (spec !== null) tasksOf(spec);
   const value = await readValue(name);
   if (value === null) {
     process.exitCode = 130;
     return;
   }
-  const replaced = await setSecret({ client: await session.client('secrets'), cluster }, name, value, sleep);
+  const client = await session.client('secrets');
+  const replaced = await setSecret({ client, cluster }, name, value, sleep);
   printResult(session, { cluster, name, replaced }, () =>
     replaced
       ? `Replaced the secret ${name} of cluster ${cluster}.\nRunning tasks keep the old value.\n`
       : `Stored the secret ${name} for cluster ${cluster}.\nTo give it to a task, submit the task with --secret ${name}\n`,
   );
+  if (spec !== null) return;
+  const others = await listClusters(session).catch(() => []);
+  const existing = others.length === 0 ? '' : `\nThese clusters exist: ${several(others, 10)}.`;
+  const secrets = [
+    ...new Set([name, ...(await listSecrets({ client, cluster }).catch(() => [])).map((one) => one.name)]),
+  ];
+  writeError(
+    session.suggest(
+      `Note: there is no cluster "${cluster}" in ${session.region} yet.${existing}\nTo create it, and give its secrets to all of its tasks, run:\n  ${upCommand(cluster, { secrets: secrets.sort() })}\n`,
+    ),
+  );
 };
+
+/** `up --secret` needs its secrets before the cluster exists, so the spec of a named cluster can be null. */
+async function findOrName(
+  session: CommandSession,
+  flags: ClusterFlags,
+): Promise<{ readonly cluster: string; readonly spec: Spec | null }> {
+  try {
+    const { name, spec } = await findCluster(session, flags, { needsSize: false });
+    return { cluster: name, spec };
+  } catch (error) {
+    if (!(error instanceof UserError)) throw error;
+    const cluster = clusterNameIn(flags) ?? null;
+    if (cluster !== null && classify(error.cause).code === 'ParameterNotFound') return { cluster, spec: null };
+    if (cluster !== null) throw error;
+    throw new UserError(
+      `${error.message}\nTo store a secret for a cluster that you will create later, add --cluster ${DEFAULT_NAME}, or the name that it will have.`,
+    );
+  }
+}
+
+/** Returns a warning if all tasks get this secret, because none of them can start without it. */
+async function warningIfRequired(session: CommandSession, cluster: string, name: string): Promise<string> {
+  const found = await findCluster(session, { cluster }, { needsSize: false }).catch(() => null);
+  const { secrets = {} } = found?.spec.workloads.find(({ kind }) => kind === 'tasks') ?? {};
+  if (found === null || clusterSecretIn(cluster, secrets[name] ?? '') !== name) return '';
+  const others = Object.keys(secrets).filter((one) => one !== name);
+  const command = (await originOf({ session, spec: found.spec })).upCommand({ secrets: others });
+  return `Warning: this cluster gives ${name} to every task, so new tasks will fail.\nSet the secret again, or remove it from the cluster${command === null ? "'s app." : `:\n  ${command}`}\n`;
+}
 
 /** Secrets outlive their cluster, so a named cluster need not exist. */
 async function storeOf(session: CommandSession, flags: ClusterFlags): Promise<SecretStore> {
@@ -123,7 +170,7 @@ const remove: Work = async (session, flags, words) => {
   const { cluster } = store;
   if (!(await deleteSecret(store, name))) {
     throw new UserError(
-      `Cluster "${cluster}" has no secret ${name} in ${session.region}. To see the names, run: synkti secrets list --cluster ${cluster}`,
+      `Cluster "${cluster}" has no secret ${name} in ${session.region}. To see the names, run:\n  synkti secrets list --cluster ${cluster}`,
     );
   }
   printResult(
@@ -132,4 +179,5 @@ const remove: Work = async (session, flags, words) => {
     () =>
       `Deleted the secret ${name} of cluster ${cluster}.\nSecrets Manager can restore it for ${RECOVERY_DAYS} days, and does not charge for it.\n`,
   );
+  writeError(session.suggest(await warningIfRequired(session, cluster, name)));
 };

@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import { hasGpus } from '../../../core/hardware/gpu-models.js';
 import { wrap } from '../../../core/text/format.js';
 import { largestCpuSize, sizeOf } from '../../client/up/instance-types.js';
-import { UP_ATTRIBUTE } from '../../client/up/origin.js';
-import { METADATA_KEY, type UpRecord } from '../../client/up/stack.js';
+import { upAttributes } from '../../client/up/origin.js';
+import { METADATA_KEY, storedForm, type UpRecord } from '../../client/up/stack.js';
+import { type Edit, teamEdits } from './team-source.js';
 
 export interface UpCluster {
   readonly cluster: string;
@@ -26,17 +27,18 @@ export function appSource({ cluster, account, region, record }: UpCluster, root:
           `instanceTypes: [\n${names}\n    ].map((type) => new ec2.InstanceType(type)),`,
           `,\n    gpuMemory: Size.gibibytes(${leastGpuGiB(types)}),\n    maxTasksPerNode: ${Math.max(4, cpus)}`,
         ];
-  const edits: readonly (readonly [RegExp, string])[] = [
+  const edits: readonly Edit[] = [
     [/^const name = .*/m, `const name = '${cluster}';`],
     [/^\/\/.*\r?\nconst env = .*/m, `const env = { account: '${account}', region: '${region}' };`],
     [/largestTask: .*/, sizes],
     [/totalVCpuMax: \d+/, `totalVCpuMax: ${maxVcpus}`],
     [/python: '[\d.]+'/, `python: '${python}'${ofGpus}`],
+    ...teamEdits(cluster, record),
   ];
   return edits.reduce(
     (source, [pattern, text]) => {
       if (!pattern.test(source)) throw new Error(`examples/init/tasks.ts lacks ${pattern}. Install Synkti again.`);
-      return source.replace(pattern, text);
+      return source.replace(pattern, () => text);
     },
     readFileSync(join(root, 'examples/init/tasks.ts'), 'utf8'),
   );
@@ -54,6 +56,6 @@ export const appContext = ({ account, region, record }: UpCluster): string =>
 
 /** Returns the lines that mark a stack as that of `up`. Submitters may read the attributes, but not the template. */
 export const marksSource = (record: UpRecord): string => `
-stack.addMetadata('${METADATA_KEY}', ${JSON.stringify(record)});
-stack.node.findChild('Tasks').node.findChild('Attributes').node.defaultChild.value += ',${UP_ATTRIBUTE}=${record.release}';
+stack.addMetadata('${METADATA_KEY}', ${JSON.stringify(storedForm(record))});
+stack.node.findChild('Tasks').node.findChild('Attributes').node.defaultChild.value += ${JSON.stringify(upAttributes(record))};
 `;

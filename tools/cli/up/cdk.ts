@@ -12,6 +12,7 @@ import { synthesize } from '../../rehearsal/stack/app.js';
 import type { OwnPackage } from '../init/own-package.js';
 import { writeError } from '../terminal.js';
 import { appContext, appSource, marksSource, type UpCluster } from './app.js';
+import { withCredentials } from './cdk-credentials.js';
 
 export interface PreparedApp {
   /** This folder has the cloud assembly. */
@@ -41,8 +42,12 @@ export async function prepareApp(cluster: UpCluster, own: OwnPackage, signal: Ab
     const directory = join(folder, 'cdk.out');
     renameSync(made.directory, directory);
     const program = join(modules, 'aws-cdk/bin/cdk');
-    const cdk: PreparedApp['cdk'] = async (session, ...words) =>
-      succeeds(process.execPath, [program, ...words], { cwd: folder, env: await environmentOf(session), signal });
+    const cdk: PreparedApp['cdk'] = async (session, ...words) => {
+      const { config } = await session.client('sts');
+      return withCredentials(config.credentials, environmentOf(session), (env) =>
+        succeeds(process.execPath, [program, ...words], { cwd: folder, env, signal }),
+      );
+    };
     return { directory, cdk, remove };
   } catch (error) {
     remove();
@@ -109,20 +114,12 @@ async function succeeds(
   }
 }
 
-/** The CDK gets the session's keys. With its own rules, it could choose another account, or ask for a second MFA code. */
-async function environmentOf(session: Session): Promise<NodeJS.ProcessEnv> {
-  const { accessKeyId, secretAccessKey, sessionToken } = await (await session.client('sts')).config.credentials();
-  const { endpoint, region } = session;
-  const isReplaced = (name: string): boolean =>
-    /^AWS_(DEFAULT_)?PROFILE$/.test(name) || (endpoint !== null && name.startsWith('AWS_ENDPOINT_URL'));
+function environmentOf({ endpoint, region }: Session): NodeJS.ProcessEnv {
+  const isReplaced = (name: string): boolean => endpoint !== null && name.startsWith('AWS_ENDPOINT_URL');
   return {
     ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !isReplaced(name))),
     ...(endpoint !== null && { AWS_ENDPOINT_URL: endpoint, CDK_S3_FORCE_PATH_STYLE: 'true' }),
-    AWS_ACCESS_KEY_ID: accessKeyId,
-    AWS_SECRET_ACCESS_KEY: secretAccessKey,
-    AWS_SESSION_TOKEN: sessionToken,
     AWS_REGION: region,
-    AWS_EC2_METADATA_DISABLED: 'true',
     // The user has not chosen this CDK, and cannot act on news about it.
     CDK_NOTICES: 'false',
     CDK_DISABLE_VERSION_CHECK: 'true',

@@ -7,16 +7,21 @@ import type { UpFlags } from './up.js';
 
 const UP_EXAMPLES = `
 Examples:
-  # A cluster without GPUs, which has no nodes while it has no tasks.
+  # Create a cluster without GPUs. It starts nodes only when there are tasks.
   synkti up
-  # The same cluster, with two GPU models too.
+  # Add two GPU models to that cluster.
   synkti up --gpus L4,A10G
-  # A second cluster, within the quota of a new account.
+  # Let its tasks read one S3 bucket and write to another.
+  synkti up --read-bucket my-data --write-bucket my-results
+  # Create a second cluster that fits the quota of a new account.
   synkti up lab --max-vcpus 5
 
-Exit codes: 0 the cluster has the settings; 1 you declined, the account has a
+To pass several values, separate them with commas or repeat the flag. They
+replace the stored list, and "none" clears it. Subnets cannot be changed later.
+
+Exit codes: 0 the cluster is up to date; 1 you declined, the account has a
 problem, or the deployment failed; 2 invalid arguments, credentials, or
-permissions, or a change that is refused.`;
+permissions, or a change that is not allowed.`;
 
 const DOWN_EXAMPLES = `
 Examples:
@@ -24,7 +29,8 @@ Examples:
   synkti down lab --yes
 
 Exit codes: 0 the cluster is deleted; 1 you declined, or the deletion failed;
-2 invalid arguments, credentials, or permissions, or no such cluster of up.`;
+2 invalid arguments, credentials, or permissions, or the cluster does not exist
+or is managed by a CDK app.`;
 
 /** Unlike other commands, these never choose the only cluster of a Region, which could be that of a colleague. */
 const addCommonOptions = (command: Command): Command =>
@@ -35,21 +41,34 @@ const addCommonOptions = (command: Command): Command =>
       .option('-y, --yes', 'Do not ask for confirmation.'),
   );
 
+const joined = (value: string, before?: string): string => (before === undefined ? value : `${before},${value}`);
+
 export function register(program: Command): void {
   const up = program
     .command('up')
     .description(
-      'Deploys a cluster for tasks, without a CDK app. It checks your account, shows the cost, and asks first. The stack stores the settings, so a later call changes only those that it names. Without settings, it upgrades a cluster of an earlier release.',
+      'Creates or updates a cluster for tasks in your AWS account. It checks the account, shows the plan and its cost, and asks for confirmation. Settings are stored with the cluster, so you only need to pass those that you want to change. After you install a newer Synkti, run it without settings to upgrade the cluster.',
     )
-    .option(
-      '--gpus <models>',
-      'All GPU models of the cluster, such as L4,A10G, or none (at first: none).',
-      (value: string, before?: string) => (before === undefined ? value : `${before},${value}`),
-    )
-    .option('--max-vcpus <n>', `Limit of the vCPUs of all nodes together (at first: ${DEFAULTS.maxVcpus}).`)
+    .option('--gpus <models>', 'GPU models that tasks can request, such as L4,A10G (initially none).', joined)
+    .option('--max-vcpus <n>', `Maximum number of vCPUs across all nodes (initially ${DEFAULTS.maxVcpus}).`)
     .option(
       '--python <version>',
-      `Python of the nodes, from ${NODE_PYTHONS[0]} to ${NODE_PYTHONS.at(-1)} (at first: yours, or else ${DEFAULTS.python}).`,
+      `Python version on the nodes, from ${NODE_PYTHONS[0]} to ${NODE_PYTHONS.at(-1)} (initially your own if it is in that range, otherwise ${DEFAULTS.python}).`,
+    )
+    .option('--read-bucket <names>', 'S3 buckets that tasks can read, with --data or from your code.', joined)
+    .option('--write-bucket <names>', 'S3 buckets in which tasks can read, write, and delete objects.', joined)
+    .option('--policy <arns>', 'Managed IAM policies to attach to the role that tasks use.', joined)
+    .option(
+      '--subnets <ids>',
+      'Create the cluster in these existing subnets, one per zone, instead of a new VPC.',
+      joined,
+    )
+    .option('--tag <key=value>', 'Tags for the stack, the nodes, and their volumes.', joined)
+    .option('--system-packages <names>', 'Amazon Linux 2023 packages to install on every node.', joined)
+    .option(
+      '--secret <names>',
+      'Secrets that every task gets, including while it installs its dependencies. Store them first with "synkti secrets set".',
+      joined,
     );
   addCommonOptions(up)
     .addHelpText('after', UP_EXAMPLES)
@@ -60,7 +79,7 @@ export function register(program: Command): void {
   const down = program
     .command('down')
     .description(
-      'Deletes a cluster that up has deployed. It names the account, the Region, and the open tasks, and asks first. The bucket with the results and checkpoints stays.',
+      'Deletes a cluster that you created with up. It shows the account, the Region, and any unfinished tasks, and asks for confirmation. The bucket with your results, logs, and checkpoints is kept.',
     );
   addCommonOptions(down)
     .addHelpText('after', DOWN_EXAMPLES)

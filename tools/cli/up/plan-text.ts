@@ -1,9 +1,12 @@
 /** Describes what `synkti up` would do. Pure. */
 import { countText, several } from '../../../core/text/format.js';
+import { BOOTSTRAP_STACK, DEFAULT_QUALIFIER } from '../../client/up/bootstrap.js';
 import type { UpCost } from '../../client/up/cost.js';
+import type { Network } from '../../client/up/network.js';
 import type { UpPlan, UpRequest } from '../../client/up/plan.js';
-import { gpusText, MAX_NODES } from '../../client/up/settings.js';
+import { listText, MAX_NODES } from '../../client/up/settings.js';
 import type { UpRecord } from '../../client/up/stack.js';
+import { bucketsOf, hasTaskRole, type ListName, NO_TEAM_SETTINGS } from '../../client/up/team-settings.js';
 
 const HEADS = { create: 'Create', change: 'Change', upgrade: 'Upgrade', none: 'Keep' } as const;
 
@@ -16,7 +19,7 @@ export function planLines(request: UpRequest, plan: UpPlan, place: string, cost:
     before === null || action === 'create' || text(before) === text(after)
       ? text(after)
       : `${text(before)} -> ${text(after)}`;
-  const gpus = value((record) => gpusText(record.gpus));
+  const gpus = value((record) => listText(record.gpus));
   const limit = value(({ maxVcpus }) => String(maxVcpus));
   const release = value((record) => record.release);
   const nodes = countText(Math.min(MAX_NODES, Math.floor(after.maxVcpus / 2)), 'node');
@@ -26,26 +29,101 @@ export function planLines(request: UpRequest, plan: UpPlan, place: string, cost:
     row('vCPUs', `${limit} at most, on up to ${nodes}`),
     row('Python', value(({ python }) => python) + pythonReason(request, plan)),
     row('Synkti', release),
-    row('Idle', `about $${cost.idleUsdPerMonth.toFixed(2)} a month, and the files that you store`),
+    row('Idle', `about $${cost.idleUsdPerMonth.toFixed(2)} a month, plus storage for your files`),
     row('At most', `about $${cost.maxUsdPerHour.toFixed(2)} an hour, at the limit and with On-Demand prices`),
-    'Spot usually costs less. Traffic, --disk, and nodes that drain are extra.',
+    'Spot usually costs less. The hourly maximum excludes data transfer, --disk, and nodes that are shutting down.',
     ...(cost.estimatedBecause === null
       ? []
       : [`The prices are estimates, and can be too low: ${cost.estimatedBecause}.`]),
+    ...networkLines(after.network),
+    ...teamLines(plan),
     ...taskLines(plan),
+    ...bootstrapLines(plan),
+    ...(action === 'create'
+      ? [`The stack has its own ${after.network ? 'security group' : 'VPC'}, bucket, Lambda functions, and IAM roles.`]
+      : []),
+  ];
+}
+
+function networkLines(network: Network | undefined): string[] {
+  if (network === undefined) return [];
+  const gateways = network.subnets.map(({ gateway }) => gateway);
+  const unchecked = gateways.find((gateway) => !/^(igw|nat)-/.test(gateway));
+  return [
+    '',
+    `Nodes run in your VPC ${network.vpcId}, which Synkti never changes or deletes:`,
+    ...network.subnets.map(({ subnetId, zone, gateway }) => `  ${subnetId} in ${zone}, through ${gateway}`),
+    ...(unchecked === undefined ? [] : [`Synkti cannot check that ${unchecked} leads to the internet.`]),
+    ...(gateways.every((gateway) => gateway.startsWith('igw-'))
+      ? []
+      : [
+          'AWS charges for the traffic through such a gateway. That includes data and checkpoints, unless the VPC has a gateway endpoint for S3.',
+        ]),
+    ...(gateways.length > 1 ? [] : ['Subnets in more zones would give you more Spot capacity.']),
+  ];
+}
+
+const LIST_HEADS: readonly (readonly [ListName, string])[] = [
+  ['readBuckets', 'Tasks can read everything in these buckets:'],
+  ['writeBuckets', 'Tasks can read, write, and delete everything in these buckets:'],
+  ['policies', "Tasks get these policies, except on the cluster's own resources:"],
+  ['secrets', 'Tasks and their setups get these secrets as environment variables:'],
+  ['systemPackages', 'Nodes install these packages, and cannot start if a name is wrong:'],
+  ['tags', 'The stack, and all new nodes and volumes, get these tags:'],
+];
+
+function teamLines({ action, before, after }: UpPlan): string[] {
+  const former = (action !== 'create' && before) || NO_TEAM_SETTINGS;
+  const removed = (name: ListName): string[] => former[name].filter((item) => !after[name].includes(item));
+  const lists = LIST_HEADS.flatMap(([name, head]) => {
+    const rows = [
+      ...after[name].map((item) => `  ${item}${action === 'create' || former[name].includes(item) ? '' : ' (new)'}`),
+      ...removed(name).map((item) => `  ${item} (will be removed)`),
+    ];
+    return rows.length === 0 ? [] : [head, ...rows];
+  });
+  if (lists.length === 0) return [];
+  return [
+    '',
+    ...lists,
+    ...(bucketsOf(after).length === 0
+      ? []
+      : ['Nodes can also read the buckets, to download --data. Access to a bucket includes its KMS keys.']),
+    ...(hasTaskRole(after) || after.secrets.length > 0 ? ['Everyone who can submit a task gets this access.'] : []),
+    ...(LIST_HEADS.some(([name]) => after[name].length > 0 && removed(name).length > 0)
+      ? ['A flag replaces its whole list. To keep an entry, include it in the flag.']
+      : []),
+    '',
+  ];
+}
+
+function bootstrapLines({ bootstrap, after: { qualifier } }: UpPlan): string[] {
+  if (bootstrap === 'ready') {
+    if (qualifier === DEFAULT_QUALIFIER) return [];
+    return [`Synkti uses your CDK bootstrap with the qualifier ${qualifier}, and does not change it.`];
+  }
+  return [
+    `First, this bootstraps the CDK in the account and Region. That creates the stack ${BOOTSTRAP_STACK}, with a bucket for uploads and IAM roles that deploy as an administrator. It stays when you delete the cluster.`,
+    ...(bootstrap === 'failed'
+      ? [`It replaces the existing stack ${BOOTSTRAP_STACK}, whose creation never finished.`]
+      : []),
   ];
 }
 
 function pythonReason({ named, ownPython }: UpRequest, { before, after }: UpPlan): string {
   if (named.python !== undefined || before !== null) return '';
-  if (ownPython === null) return ', because this machine has none';
-  return ownPython === after.python ? ', like yours' : `, because nodes cannot have your ${ownPython}`;
+  if (ownPython === null) return ', because Python is not installed here';
+  return ownPython === after.python ? ', like yours' : `, because nodes do not offer your ${ownPython}`;
 }
 
-function taskLines({ openTasks, unfit }: UpPlan): string[] {
+export function taskLines({ openTasks, unfit }: UpPlan): string[] {
   if (openTasks.length === 0) return [];
   return [
-    `It has ${countText(openTasks.length, 'open task')}. If this replaces the node of a task, the task continues from its checkpoint, or starts over without one.`,
-    ...(unfit.length === 0 ? [] : [`Warning: no new node could run ${several(unfit)}.`]),
+    `The cluster has ${countText(openTasks.length, 'open task')}. This change can replace nodes. Their tasks then resume from a checkpoint, or start over if they have none.`,
+    ...(unfit.length === 0
+      ? []
+      : [
+          `Warning: no new node could run ${several(unfit)}, because this change removes a required instance type or bucket.`,
+        ]),
   ];
 }

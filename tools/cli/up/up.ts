@@ -9,6 +9,7 @@ import { callersPython } from '../../client/local/python.js';
 import { readCost } from '../../client/up/cost.js';
 import { emulateBootstrap, isRehearsal } from '../../client/up/emulated-bootstrap.js';
 import { planUp, type UpPlan, type UpRequest } from '../../client/up/plan.js';
+import { checkResources } from '../../client/up/resources.js';
 import { DEFAULT_NAME, namedSettings, type SettingFlags } from '../../client/up/settings.js';
 import { clusterNames } from '../../client/up/stack.js';
 import { readStack } from '../doctor/app.js';
@@ -21,10 +22,8 @@ import { terminalWidth } from '../table.js';
 import { writeError } from '../terminal.js';
 import { type PreparedApp, prepareApp } from './cdk.js';
 import { agrees, linesText, placeText, tell } from './dialog.js';
-import { planLines, questionOf } from './plan-text.js';
-
-const BOOTSTRAP =
-  'First, this bootstraps the CDK in the account and Region: a stack with a bucket for uploads, and with IAM roles that deploy as an administrator. It stays when you delete the cluster.';
+import { givesTasksMore, waitForOldNodes } from './old-nodes.js';
+import { planLines, questionOf, taskLines } from './plan-text.js';
 
 export interface UpFlags extends ClusterFlags, SettingFlags {
   readonly yes?: boolean;
@@ -43,16 +42,17 @@ interface Deployment {
 /** @returns the exit code */
 export async function up(flags: UpFlags, own = ownPackage(), prepare = prepareApp): Promise<number> {
   const cluster = clusterNameIn(flags) ?? DEFAULT_NAME;
-  const named = namedSettings(flags);
+  const named = namedSettings(flags, cluster);
   const request = { cluster, named, release: own.version, ownPython: (await callersPython())?.version ?? null };
   return withSession(flags, async (session) => {
     const identity = await readIdentity(session);
     const plan = await planUp(session, request);
     const { action, after: record } = plan;
     const place = { cluster, account: identity.account, region: session.region };
+    const notes = await checkResources(session, cluster, plan);
     const cost = await readCost(session, record);
-    const lines = planLines(request, plan, placeText(session, identity.account), cost);
-    if (action === 'none') tell(session, ...lines, 'It already has these settings. Nothing was changed.');
+    const lines = [...planLines(request, plan, placeText(session, identity.account), cost), ...notes];
+    if (action === 'none') tell(session, ...lines, 'The cluster already has these settings. Nothing was changed.');
     else {
       const deployment = { session, identity, request, plan, lines, asks: flags.yes !== true };
       const code = await stoppable(async (signal) => {
@@ -74,18 +74,14 @@ export async function up(flags: UpFlags, own = ownPackage(), prepare = prepareAp
 
 /** Returns false if the user has declined or canceled. */
 async function deploy(deployment: Deployment, app: PreparedApp, signal: AbortSignal): Promise<boolean> {
-  const { session, identity, request, plan, lines, asks } = deployment;
-  const needsBootstrap = await checkAccount(deployment, app);
-  tell(session, '', ...lines, ...(needsBootstrap ? [BOOTSTRAP] : []));
-  if (plan.action === 'create') tell(session, 'The stack has its own VPC, bucket, Lambda functions, and IAM roles.');
-  if (asks && !(await agrees(session, questionOf(plan), signal))) return false;
-  // The question can stay open for hours, while colleagues deploy or submit tasks.
-  if (!isDeepStrictEqual((await planUp(session, request)).before, plan.before)) {
-    throw new UserError('Nothing was deployed, because the cluster has changed meanwhile.\nRun this command again.');
-  }
+  const { session, identity, plan, lines } = deployment;
+  await checkAccount(deployment, app);
+  tell(session, '', ...lines);
+  if (!(await confirmPlan(deployment, signal))) return false;
+  const needsBootstrap = plan.bootstrap !== 'ready';
   const isEmulated = needsBootstrap && (await isRehearsal(session));
   if (isEmulated) {
-    tell(session, 'In a rehearsal, a bucket and a parameter stand in for the bootstrap.');
+    tell(session, 'This is an emulator, so Synkti creates only the bucket and the parameter of the bootstrap.');
     await emulateBootstrap(session, identity.account);
   }
   const steps = [
@@ -96,22 +92,42 @@ async function deploy(deployment: Deployment, app: PreparedApp, signal: AbortSig
   for (const words of steps) {
     if (await app.cdk(session, ...words)) continue;
     if (!signal.aborted) throw new Error(`cdk ${words[0]} failed. Fix the error above, and run this command again.`);
-    tell(session, 'Canceled. If CloudFormation has begun, it continues. Run this command again to see the result.');
+    tell(
+      session,
+      'Canceled. If CloudFormation has already started the deployment, it will finish it. Run this command again to see the result.',
+    );
     return false;
   }
+  if (givesTasksMore(plan)) await waitForOldNodes(session, deployment.request.cluster, signal);
   return true;
 }
 
-/** Prints what is not fine, and returns whether the account needs the bootstrap. @throws Error for any other problem */
-async function checkAccount({ session, identity }: Deployment, { directory }: PreparedApp): Promise<boolean> {
+/** The question can stay open for hours, while colleagues deploy, bootstrap, or submit tasks. @throws UserError */
+async function confirmPlan(deployment: Deployment, signal: AbortSignal): Promise<boolean> {
+  const { session, request, plan, asks } = deployment;
+  if (asks && !(await agrees(session, questionOf(plan), signal))) return false;
+  const now = await planUp(session, request);
+  const basisOf = ({ before, bootstrap, after }: UpPlan): unknown => [before, bootstrap, after.qualifier];
+  if (!isDeepStrictEqual(basisOf(now), basisOf(plan))) {
+    throw new UserError(
+      'Nothing was deployed, because the cluster or the CDK bootstrap has changed meanwhile.\nRun this command again.',
+    );
+  }
+  const hasFirstTasks = plan.openTasks.length === 0 && now.openTasks.length > 0;
+  if (!hasFirstTasks && now.unfit.every((name) => plan.unfit.includes(name))) return true;
+  tell(session, 'New tasks were submitted in the meantime.', ...taskLines(now));
+  return !asks || confirmPlan({ ...deployment, plan: now }, signal);
+}
+
+/** Prints what is not fine. @throws Error for any problem, except a missing bootstrap that the plan includes */
+async function checkAccount({ session, identity, plan }: Deployment, { directory }: PreparedApp): Promise<void> {
   const stack = await readStack({ app: directory }, session.region, undefined, identity.account);
   const findings = examineAccount(await gatherAccount(session, identity, stack));
-  const bootstrap = findings.find(({ check, level }) => check === BOOTSTRAP_CHECK && level === 'problem');
   const shown = findings
-    .filter((finding) => finding.level !== 'fine' && finding !== bootstrap)
+    .filter(({ level, check }) => level !== 'fine' && (check !== BOOTSTRAP_CHECK || plan.bootstrap === 'ready'))
     .map((finding) => ({ ...finding, fix: finding.fix && session.suggest(finding.fix) }));
   for (const line of findingLines(shown, terminalWidth(), session.colors)) writeError(`${line}\n`);
-  if (shown.every(({ level }) => level !== 'problem')) return bootstrap !== undefined;
+  if (shown.every(({ level }) => level !== 'problem')) return;
   throw new Error('Nothing was deployed. Fix the problem above, and run this command again.');
 }
 
@@ -121,8 +137,9 @@ async function nextSteps(session: CommandSession, flags: UpFlags, cluster: strin
   const run = session.suggest(`  synkti run${isAlone && flags.cluster === undefined ? '' : ` --cluster ${cluster}`}`);
   return [
     '',
-    `The cluster "${cluster}" is ready. To run a program, and to delete the cluster:`,
+    `The cluster "${cluster}" is ready. To run a program on it:`,
     `${run} train.py`,
+    'To delete it:',
     session.suggest('  synkti down'),
   ];
 }

@@ -16,7 +16,7 @@ import { trialLog } from '../view/release-issues.js';
 import { bakeRemainingMs, isRollingOut, rolloutJson, rolloutText } from '../view/rollout.js';
 import { checkSafetyInOrder, type Safety } from '../view/safety.js';
 import { isRollingBack, versionLines } from '../view/versions.js';
-import { awaitedSpec, type ClusterView, type Issue, type NodeRow } from '../view/view.js';
+import { awaitedSpec, type ClusterView, type Issue, type NodeRow, waitsForTasks } from '../view/view.js';
 import { type ActionPlan, type Progress, servingProgress } from './plan.js';
 import { applyEdit, specStep } from './scale.js';
 
@@ -223,7 +223,7 @@ function advanceOf(view: ClusterView): Pick<Progress, 'step' | 'isHeld'> {
   const isBaking = rollout?.phase === 'baking' && bakeRemainingMs(view) !== 0;
   return {
     step: nodes.filter((row) => row.condition === 'serving' && !isBehind(row, spec.launch.templateVersion)).length,
-    isHeld: isBaking || nodes.some(({ node }) => node.blockedDisruption?.includes('takes no new tasks') === true),
+    isHeld: isBaking || nodes.some(waitsForTasks),
   };
 }
 

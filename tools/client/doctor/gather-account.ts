@@ -78,7 +78,7 @@ export async function gatherAccount(session: Session, identity: Identity, stack:
     defaultKey,
     zoneIds,
   ] = await Promise.all([
-    fact(readBootstrapVersion(session, stack.bootstrap)),
+    fact(readBootstrapVersion(session, stack.bootstrap?.parameter)),
     sized,
     fact(names.then((all) => readQuotas(session, all))),
     fact(readRoles(session)),
@@ -96,11 +96,11 @@ export async function gatherAccount(session: Session, identity: Identity, stack:
 }
 
 /** Returns null if there is no bootstrap stack. */
-async function readBootstrapVersion(session: Session, bootstrap: PlannedStack['bootstrap']): Promise<number | null> {
-  if (bootstrap === null) return null;
+export async function readBootstrapVersion(session: Session, parameter: string | undefined): Promise<number | null> {
+  if (parameter === undefined) return null;
   const ssm = await session.client('ssm');
   try {
-    const { Parameter } = await ssm.send(new GetParameterCommand({ Name: bootstrap.parameter }));
+    const { Parameter } = await ssm.send(new GetParameterCommand({ Name: parameter }));
     return Number(Parameter?.Value);
   } catch (error) {
     if (isNotFound(classify(error))) return null;
@@ -123,10 +123,15 @@ async function readClusterTypes(session: Session, cluster: PlannedCluster) {
   return { ...cluster, offered, lacking: wanted.filter((type) => !names.includes(type)) };
 }
 
-export async function readOfferedTypes(session: Session): Promise<string[]> {
+/** Returns the types of the Region, or those that at least one of the given zones offers. */
+export async function readOfferedTypes(session: Session, zones?: readonly string[]): Promise<string[]> {
+  const where = zones && {
+    LocationType: 'availability-zone' as const,
+    Filters: [{ Name: 'location', Values: [...zones] }],
+  };
   const ec2 = await session.client('ec2');
   return allOf(
-    (NextToken) => ec2.send(new DescribeInstanceTypeOfferingsCommand({ MaxResults: 1_000, NextToken })),
+    (NextToken) => ec2.send(new DescribeInstanceTypeOfferingsCommand({ ...where, MaxResults: 1_000, NextToken })),
     ({ InstanceTypeOfferings = [] }) => InstanceTypeOfferings.map(({ InstanceType }) => String(InstanceType)),
   );
 }

@@ -6,6 +6,7 @@
  * and is free of charge.
  */
 
+import { setTimeout as sleep } from 'node:timers/promises';
 import { z } from 'zod';
 import { inParallel } from '../../../aws/parallel.js';
 import { signedCall } from '../../../aws/signed-call.js';
@@ -20,6 +21,11 @@ interface PriceListAccess {
   readonly endpoint?: string;
 }
 
+interface Timer {
+  readonly now: () => number;
+  readonly sleep: (ms: number) => Promise<void>;
+}
+
 export interface PriceList {
   /** In USD per hour, for Linux and shared tenancy. */
   readonly prices: ReadonlyMap<string, number>;
@@ -32,17 +38,46 @@ const ENDPOINT = 'https://api.pricing.us-east-1.amazonaws.com';
 const TARGET = 'AWSPriceListService.GetProducts';
 const ANSWER_MS = 15_000;
 const AT_ONCE = 4;
+/** AWS allows an account a burst of 10 requests, and then 5 a second. Others in the account can use up that allowance. */
+const BURST = 10;
+const INTERVAL_MS = 210;
+const MAX_ATTEMPTS = 5;
 
-export async function readPriceList(access: PriceListAccess, types: readonly string[]): Promise<PriceList> {
+/** Returns a function that waits until a token bucket like that of AWS allows the next request. */
+function pacer({ now, sleep }: Timer): () => Promise<void> {
+  let dueMs = Number.NEGATIVE_INFINITY;
+  return () => {
+    dueMs = Math.max(dueMs + INTERVAL_MS, now() - (BURST - 1) * INTERVAL_MS);
+    return sleep(Math.max(0, dueMs - now()));
+  };
+}
+
+export async function readPriceList(
+  access: PriceListAccess,
+  types: readonly string[],
+  timer: Timer = { now: () => performance.now(), sleep },
+): Promise<PriceList> {
   if (!/^(us|eu|ap|sa|ca|me|af|il|mx)-(?!gov-|iso)/.test(access.region)) {
     return { prices: new Map(), problem: `the AWS Price List has no prices of ${access.region} for its credentials` };
   }
   const prices = new Map<string, number>();
+  const nextTurn = pacer(timer);
+  const read = async (type: string, attempt = 1): Promise<string> => {
+    await nextTurn();
+    const response = await getProducts(access, type);
+    const { ok, status } = response;
+    const text = await response.text();
+    if (ok) return text;
+    const isTemporary = status === 429 || status >= 500 || text.includes('ThrottlingException');
+    if (!isTemporary || attempt === MAX_ATTEMPTS) throw new Error(refusal(status, text));
+    await timer.sleep(INTERVAL_MS * 2 ** attempt);
+    return read(type, attempt + 1);
+  };
   try {
     await inParallel(
       [...new Set(types)],
       async (type) => {
-        const price = priceIn(await getProducts(access, type));
+        const price = priceIn(await read(type));
         if (price !== null) prices.set(type, price);
       },
       { atOnce: AT_ONCE },
@@ -76,7 +111,7 @@ function filtersOf(type: string, region: string): object[] {
   return Object.entries(fields).map(([Field, Value]) => ({ Type: 'TERM_MATCH', Field, Value }));
 }
 
-async function getProducts({ region, credentials, endpoint = ENDPOINT }: PriceListAccess, type: string) {
+function getProducts({ region, credentials, endpoint = ENDPOINT }: PriceListAccess, type: string): Promise<Response> {
   const url = new URL(endpoint);
   const body = JSON.stringify({
     ServiceCode: 'AmazonEC2',
@@ -87,12 +122,9 @@ async function getProducts({ region, credentials, endpoint = ENDPOINT }: PriceLi
   const headers = { 'content-type': 'application/x-amz-json-1.1', 'x-amz-target': TARGET };
   const signal = AbortSignal.timeout(ANSWER_MS);
   const call = { service: 'pricing', region: REGION, credentials, url, headers, body, signal };
-  const answer = await signedCall(call).catch((error: unknown) => {
+  return signedCall(call).catch((error: unknown) => {
     throw new Error(`no answer from ${url.host} (${reasonOf(error)})`);
   });
-  const text = await answer.text();
-  if (answer.ok) return text;
-  throw new Error(refusal(answer.status, text));
 }
 
 function reasonOf(error: unknown): string {

@@ -5,9 +5,7 @@ import { findEmulatorKeys } from '../../../aws/emulator-keys.js';
 import { classify } from '../../../aws/errors.js';
 import { isLoopback } from '../../../core/loopback.js';
 import type { Session } from '../account/session.js';
-
-/** This is the CDK's default qualifier. */
-const QUALIFIER = 'hnb659fds';
+import { DEFAULT_QUALIFIER, versionParameter } from './bootstrap.js';
 
 /** A local address alone could be a tunnel to AWS, where these resources would block the real bootstrap. */
 export const isRehearsal = async ({ endpoint }: Session): Promise<boolean> =>
@@ -16,10 +14,10 @@ export const isRehearsal = async ({ endpoint }: Session): Promise<boolean> =>
 /** Creates the two parts of the bootstrap stack that `cdk deploy` needs there. */
 export async function emulateBootstrap(session: Session, account: string): Promise<void> {
   const [s3, ssm] = [await session.client('s3'), await session.client('ssm')];
-  const Bucket = `cdk-${QUALIFIER}-assets-${account}-${session.region}`;
+  const Bucket = `cdk-${DEFAULT_QUALIFIER}-assets-${account}-${session.region}`;
   await s3.send(new CreateBucketCommand({ Bucket })).catch((error: unknown) => {
     if (classify(error).code !== 'BucketAlreadyOwnedByYou') throw error;
   });
-  const Name = `/cdk-bootstrap/${QUALIFIER}/version`;
+  const Name = versionParameter(DEFAULT_QUALIFIER);
   await ssm.send(new PutParameterCommand({ Name, Type: 'String', Value: '30', Overwrite: true }));
 }

@@ -81,6 +81,6 @@ export function chooseTypes(gpus: readonly string[], maxVcpus: number, offer: Re
   }
   if (!chosen.every(hasGpus)) return chosen;
   throw new UserError(
-    `With these models, the cluster would have no type without GPUs in ${offer.region}.\nName fewer models, or use another --region.`,
+    `With these models, the cluster would have no type without GPUs in ${offer.region}.\nChoose fewer models, or use another --region.`,
   );
 }

@@ -1,20 +1,31 @@
 /** Tells whether `synkti up` deployed a cluster, and how to change it then. It needs only the rights of `grantSubmit`. */
+
+import { tasksOf } from '../../../aws/tasks/room.js';
 import { gpuModelOf, knownGpuModel } from '../../../core/hardware/gpu-models.js';
 import { needsGpu } from '../../../core/sizes/gpus.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { taskNeed } from '../../../core/tasks/need.js';
 import { launchable } from '../../../core/tasks/node-types.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import { PYTHON } from '../../../core/tasks/rules.js';
+import { DATA_BUCKETS, PYTHON } from '../../../core/tasks/rules.js';
 import type { Session } from '../account/session.js';
 import { readAttribute } from '../cluster/attributes.js';
 import { candidatesFor, GPU_MODELS, sizeOf, typeHolds } from './instance-types.js';
 import { NODE_PYTHONS, type UpSettings, upCommand } from './settings.js';
+import type { UpRecord } from './stack.js';
 
 /** The stacks of `up` add this item to the attributes of the cluster. A deployment of another app removes it. */
-export const UP_ATTRIBUTE = 'up';
+const UP_ATTRIBUTE = 'up';
+/** The spec does not say which of its buckets are those of `--read-bucket`. */
+const READ_ATTRIBUTE = 'readBuckets';
 /** The advice for a task that names no model prefers this one, which many Regions have. */
 const USUAL_MODEL = 'L4';
+
+export const upAttributes = ({ release, readBuckets }: UpRecord): string =>
+  `,${UP_ATTRIBUTE}=${release}${readBuckets.length === 0 ? '' : `,${READ_ATTRIBUTE}=${readBuckets.join(' ')}`}`;
+
+export const dataBucketsOf = ({ data }: TaskSpec): string[] =>
+  data.flatMap((url) => /^s3:\/\/([^/]+)/.exec(url)?.[1] ?? []);
 
 interface OpenCluster {
   readonly session: Session;
@@ -47,18 +58,28 @@ export async function originOf({ session, spec }: OpenCluster): Promise<ClusterO
  * @param problem why the cluster refuses the task, as the end of a sentence
  */
 export async function adviceWithoutApp(cluster: OpenCluster, task: TaskSpec, problem: string): Promise<string> {
-  if (cluster.session.local) {
+  const { session, spec } = cluster;
+  const allowed = [spec.bucket, ...(tasksOf(spec).environment[DATA_BUCKETS]?.split(' ') ?? [])];
+  const lacking = [...new Set(dataBucketsOf(task))].filter((bucket) => !allowed.includes(bucket));
+  if (session.local) {
+    if (lacking.length > 0) {
+      return `needs data from s3://${lacking[0]}, but the local cluster cannot read S3.\nDownload the files, and pass their directory to --data.`;
+    }
     const advice =
       task.gpuModels === undefined ? 'request less, or leave out the option' : 'use --gpus 1 without a model';
     return `${problem.replace(/\. [A-Z].*/s, '.')}\nThe local cluster is this machine: ${advice}.`;
   }
-  return (await originOf(cluster)).isFromUp ? upAdvice(cluster.spec, task, problem) : problem;
+  if (!(await originOf(cluster)).isFromUp) return problem;
+  if (lacking.length === 0) return upAdvice(spec, task, problem);
+  const present = (await readAttribute(await session.client('ssm'), spec.cluster, READ_ATTRIBUTE)) ?? [];
+  const command = upCommand(spec.cluster, { readBuckets: [...present, ...lacking].sort() });
+  return `needs data from ${lacking.map((bucket) => `s3://${bucket}`).join(' and ')}, which the cluster "${spec.cluster}" is not allowed to read.\nTo give it access, run:\n  ${command}`;
 }
 
 function upAdvice({ cluster, launch, scaling }: Spec, task: TaskSpec, problem: string): string {
   const misspelled = task.gpuModels?.find((name) => knownGpuModel(name) === undefined);
   if (misspelled !== undefined) {
-    return `names the unknown GPU model ${misspelled}.\nThe models: ${GPU_MODELS.join(', ')}.`;
+    return `requests the unknown GPU model ${misspelled}.\nThe available models are ${GPU_MODELS.join(', ')}.`;
   }
   const { gpuModels: present } = launchable(launch);
   const limit = scaling?.totalVCpuMax ?? 0;
@@ -81,5 +102,5 @@ function upAdvice({ cluster, launch, scaling }: Spec, task: TaskSpec, problem: s
       return `needs a node with ${vCpus} vCPUs, but the limit of "${cluster}" is ${limit}.\nRequest less, or raise the limit:\n  ${upCommand(cluster, higher)}`;
     }
   }
-  return `${problem}\nThe cluster has no app yet. To write one with all options, run:\n  synkti init tasks --from ${cluster}`;
+  return `${problem}\nThat option requires a CDK app. To export this cluster as an app, run:\n  synkti init tasks --from ${cluster}`;
 }

@@ -3,8 +3,16 @@ import { knownGpuModel } from '../../../core/hardware/gpu-models.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { GPU_MODELS } from './instance-types.js';
+import {
+  LIST_NAMES,
+  LIST_RULES,
+  type ListName,
+  NO_TEAM_SETTINGS,
+  readList,
+  type TeamSettings,
+} from './team-settings.js';
 
-export interface UpSettings {
+export interface UpSettings extends TeamSettings {
   /** The GPU models are sorted, and spelled as EC2 does. */
   readonly gpus: readonly string[];
   /** All nodes together have at most this many vCPUs. */
@@ -12,33 +20,58 @@ export interface UpSettings {
   readonly python: string;
 }
 
-export type SettingFlags = { readonly [K in keyof UpSettings]?: string };
+/** The parser of the command line derives these names from the flags. */
+const OPTION_NAMES = {
+  readBuckets: 'readBucket',
+  writeBuckets: 'writeBucket',
+  policies: 'policy',
+  subnets: 'subnets',
+  tags: 'tag',
+  systemPackages: 'systemPackages',
+  secrets: 'secret',
+} as const;
+
+export type SettingFlags = {
+  readonly [K in 'gpus' | 'maxVcpus' | 'python' | (typeof OPTION_NAMES)[ListName]]?: string;
+};
 
 export const DEFAULT_NAME = 'default';
 /** These are the settings of the app of `init tasks`. */
-export const DEFAULTS: UpSettings = { gpus: [], maxVcpus: 128, python: '3.12' };
+export const DEFAULTS: UpSettings = { gpus: [], maxVcpus: 128, python: '3.12', ...NO_TEAM_SETTINGS };
 export const MAX_NODES = 20;
 /** Amazon Linux 2023 has packages of these versions. */
 export const NODE_PYTHONS: readonly string[] = ['3.11', '3.12', '3.13', '3.14'];
 /** The largest type has 192 vCPUs, so a higher limit would never apply. */
 const MOST_VCPUS = MAX_NODES * 192;
 
-export const gpusText = (gpus: readonly string[]): string => gpus.join(',') || 'none';
+export const listText = (items: readonly string[]): string => items.join(',') || 'none';
 
 /** Returns the command that changes these settings of a cluster, and keeps its others. */
-export const upCommand = (cluster: string, { gpus, maxVcpus, python }: Partial<UpSettings> = {}): string =>
+export const upCommand = (cluster: string, { gpus, maxVcpus, python, ...lists }: Partial<UpSettings> = {}): string =>
   [
     `synkti up --cluster ${cluster}`,
-    ...(gpus === undefined ? [] : [`--gpus ${shellWord(gpusText(gpus))}`]),
+    ...(gpus === undefined ? [] : [`--gpus ${shellWord(listText(gpus))}`]),
     ...(maxVcpus === undefined ? [] : [`--max-vcpus ${maxVcpus}`]),
     ...(python === undefined ? [] : [`--python ${shellWord(python)}`]),
+    ...LIST_NAMES.flatMap((name) =>
+      lists[name] ? `${LIST_RULES[name].flag} ${shellWord(listText(lists[name]))}` : [],
+    ),
   ].join(' ');
 
 /** Returns only the settings that the flags name. @throws UserError */
-export const namedSettings = ({ gpus, maxVcpus, python }: SettingFlags): Partial<UpSettings> => ({
+export const namedSettings = (
+  { gpus, maxVcpus, python, ...lists }: SettingFlags,
+  cluster: string,
+): Partial<UpSettings> => ({
   ...(gpus !== undefined && { gpus: readModels(gpus) }),
   ...(maxVcpus !== undefined && { maxVcpus: readLimit(maxVcpus) }),
   ...(python !== undefined && { python: readPython(python) }),
+  ...Object.fromEntries(
+    LIST_NAMES.flatMap((name) => {
+      const text = lists[OPTION_NAMES[name]];
+      return text === undefined ? [] : [[name, readList(name, text, cluster)]];
+    }),
+  ),
 });
 
 function readModels(text: string): readonly string[] {
@@ -48,12 +81,12 @@ function readModels(text: string): readonly string[] {
     if (model !== undefined && GPU_MODELS.includes(model)) return model;
     if (model !== undefined) {
       throw new UserError(
-        `--gpus ${model} needs an app with its own instance types. To write one, run:\n  synkti init tasks --gpu`,
+        `--gpus ${model} requires a CDK app in which you list the instance types. To create one, run:\n  synkti init tasks --gpu`,
       );
     }
-    const count = /(^|:)\d+$/.test(word) ? ' Each task names its own number of GPUs.' : '';
+    const count = /(^|:)\d+$/.test(word) ? ' You choose the number of GPUs when you run a task.' : '';
     throw new UserError(
-      `--gpus takes models, such as L4 or L4,A10G, or none, not "${word.slice(0, 40)}".${count}\nThe models: ${GPU_MODELS.join(', ')}.`,
+      `--gpus takes models, such as L4 or L4,A10G, or none, not "${word.slice(0, 40)}".${count}\nThe available models are ${GPU_MODELS.join(', ')}.`,
     );
   });
   return [...new Set(models)].sort();
@@ -67,5 +100,7 @@ function readLimit(text: string): number {
 
 function readPython(text: string): string {
   if (NODE_PYTHONS.includes(text)) return text;
-  throw new UserError(`Nodes cannot have --python "${text.slice(0, 40)}". Use one of ${NODE_PYTHONS.join(', ')}.`);
+  throw new UserError(
+    `Python "${text.slice(0, 40)}" is not available on the nodes. Use one of ${NODE_PYTHONS.join(', ')}.`,
+  );
 }

@@ -2,6 +2,7 @@
  * Reads the stack of `synkti up`. Its settings are in the metadata of its template, and not in tags or outputs: a
  * deployment of another app removes them there, a rollback restores them, and a stack whose creation failed has them too.
  */
+import { unescape as percentDecode } from 'node:querystring';
 import { GetTemplateCommand, type Stack } from '@aws-sdk/client-cloudformation';
 import { z } from 'zod';
 import { deniedAction } from '../../../aws/failure.js';
@@ -13,7 +14,10 @@ import { UserError } from '../../../core/text/user-error.js';
 import type { Session } from '../account/session.js';
 import { findStack } from '../account/stacks.js';
 import { listClusters, openCluster } from '../cluster/open.js';
+import { DEFAULT_QUALIFIER, QUALIFIER } from './bootstrap.js';
+import type { Network } from './network.js';
 import type { UpSettings } from './settings.js';
+import { forEachList, LIST_RULES } from './team-settings.js';
 
 export const METADATA_KEY = 'Synkti::Up';
 
@@ -23,11 +27,17 @@ export interface UpRecord extends UpSettings {
   /** The zones and the types are stored, so that additions to the Region change nothing that the user has not named. */
   readonly zones: readonly string[];
   readonly types: readonly string[];
+  /** The stack is deployed with the CDK bootstrap that has this qualifier. */
+  readonly qualifier: string;
+  /** This describes `subnets`. It is absent if the stack has its own VPC. */
+  readonly network?: Network | undefined;
 }
 
 /** These words become part of a program. */
 const word = z.string().regex(/^[\w.+ -]+$/);
 const marked = z.object({ Metadata: z.object({ [METADATA_KEY]: z.looseObject({ release: word }) }) });
+const decoded = z.string().transform((text) => percentDecode(text));
+const subnet = z.object({ subnetId: word, zone: word, routeTableId: word, gateway: word });
 const record = z.object({
   release: word,
   gpus: z.array(word),
@@ -35,7 +45,14 @@ const record = z.object({
   python: word,
   zones: z.array(word).min(1),
   types: z.array(word).min(1),
+  // The stacks of 0.7.0 lack the following fields.
+  ...forEachList((name) => z.array(decoded.pipe(z.string().regex(LIST_RULES[name].pattern))).default([])),
+  qualifier: z.string().regex(QUALIFIER).default(DEFAULT_QUALIFIER),
+  network: z.object({ vpcId: word, subnets: z.array(subnet).min(1) }).optional(),
 });
+
+/** `GetTemplate` returns a question mark for each character outside ASCII, so tags are stored with percent-encoding. */
+export const storedForm = (record: UpRecord): object => ({ ...record, tags: record.tags.map(encodeURI) });
 
 export interface UpStack {
   readonly cluster: string;
@@ -57,7 +74,7 @@ export async function findUpStack(session: Session, cluster: string): Promise<Up
   }
   const what = stack === null ? `cluster "${cluster}"` : `stack ${stack.StackName}`;
   throw new UserError(
-    `The ${what} in ${session.region} belongs to an app:\n"synkti up" did not deploy it last. Name another cluster, or use that app,\nfor example with npm run deploy or npm run destroy.`,
+    `The ${what} in ${session.region} is managed by a CDK app, so up and down cannot change it. Use that app, for example with npm run deploy or npm run destroy, or select another cluster with --cluster.`,
   );
 }
 
@@ -66,9 +83,9 @@ export async function requireUpStack(session: Session, cluster: string, account:
   const found = await findUpStack(session, cluster);
   if (found !== null) return found;
   const names = await clusterNames(session);
-  const others = names.length === 0 ? '' : `\nThe clusters there: ${several(names, 10)}.`;
+  const others = names.length === 0 ? '' : `\nThese clusters exist there: ${several(names, 10)}.`;
   throw new UserError(
-    `There is no cluster "${cluster}" in account ${account}, Region ${session.region}.${others}\nIf you deployed it elsewhere, it still runs there. Use --profile or --region.`,
+    `There is no cluster "${cluster}" in account ${account}, Region ${session.region}.${others}\nIf you deployed it elsewhere, it is still running. Select it with --profile or --region.`,
   );
 }
 
@@ -86,7 +103,7 @@ const sortable = (release: string): string => (release.includes('-') ? release :
 export function recordOf({ cluster, stored }: UpStack, release: string): UpRecord {
   if (sortable(stored.release).localeCompare(sortable(release), 'en', { numeric: true }) > 0) {
     throw new UserError(
-      `The cluster "${cluster}" has Synkti ${stored.release}, but this command has ${release}.\nInstall ${stored.release} or later.`,
+      `The cluster "${cluster}" runs Synkti ${stored.release}, but you have ${release} installed.\nInstall ${stored.release} or later.`,
     );
   }
   const parsed = record.safeParse(stored);
@@ -102,7 +119,7 @@ export function isDeployed({ cluster, stack: { StackName, StackStatus: status } 
   if (status?.endsWith('_COMPLETE')) return status !== 'ROLLBACK_COMPLETE';
   const advice = status?.endsWith('_IN_PROGRESS')
     ? 'Wait until CloudFormation has finished, and run this command again.'
-    : `Repair it in the console of CloudFormation, or delete it:\n  synkti down --cluster ${cluster}`;
+    : `Repair it in the CloudFormation console, or delete it:\n  synkti down --cluster ${cluster}`;
   throw new UserError(`The stack ${StackName} is in the state ${status}.\n${advice}`);
 }
 

@@ -41,6 +41,10 @@ export interface NodeRow {
   readonly old: boolean | null;
 }
 
+/** True if the node takes no new tasks, and drains when its current ones have ended. */
+export const waitsForTasks = ({ node }: NodeRow): boolean =>
+  node.blockedDisruption?.includes('takes no new tasks') === true;
+
 /** A volume for `--disk` can cost more than its instance, so the price that users see includes it. */
 export const priceWithVolume = ({ usdPerHour, volumeUsdPerHour = 0 }: NodeRow): number | null =>
   usdPerHour === null ? null : usdPerHour + volumeUsdPerHour;

@@ -85,6 +85,10 @@ export class IamDirectory {
     for (const { attached, past } of this.#roles.values()) if (attached.has(arn)) past.set(parsed.name, parsed);
   }
 
+  hasManagedPolicy(arn: string): boolean {
+    return this.#managed.has(arn) || Object.hasOwn(AWS_MANAGED, awsManagedName(arn) ?? '');
+  }
+
   deleteManagedPolicy(arn: string): void {
     this.#managed.delete(arn);
     for (const { attached } of this.#roles.values()) attached.delete(arn);

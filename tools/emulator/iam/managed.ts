@@ -73,6 +73,7 @@ export const AWS_MANAGED: Readonly<Record<string, object>> = {
     'ec2messages:SendReply',
   ]),
   AdministratorAccess: allow(['*']),
+  AmazonS3FullAccess: allow(['s3:*']),
   AmazonS3ReadOnlyAccess: allow(['s3:Get*', 's3:List*', 's3:Describe*']),
   AmazonEC2ContainerRegistryReadOnly: allow([
     'ecr:GetAuthorizationToken',

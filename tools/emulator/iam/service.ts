@@ -1,6 +1,7 @@
 import {
   type EvaluationResult,
   GetInstanceProfileCommand,
+  GetPolicyCommand,
   GetRoleCommand,
   type Role as RoleOutput,
   SimulateCustomPolicyCommand,
@@ -22,7 +23,7 @@ const SERVICE_ROLE = /^AWSServiceRoleFor[A-Za-z0-9]{1,50}$/;
 /** The ID of roles that the emulator does not store. */
 const ROLE_ID = 'AROA00000000000000000';
 
-/** IAM's read actions for roles and instance profiles, and the simulation of policies. */
+/** IAM's read actions for roles, policies, and instance profiles, and the simulation of policies. */
 export function iamService(directory: IamDirectory, hasSpotRole: () => boolean): Service {
   const { accountId } = directory;
   const principal = (id: string): PolicyPrincipal => ({ kind: 'AWS', id, accountId });
@@ -40,6 +41,11 @@ export function iamService(directory: IamDirectory, hasSpotRole: () => boolean):
             : directory.role(`arn:aws:iam::${accountId}:role/${name}`);
         if (role === null) throw new AwsError('NoSuchEntity', `The role with name ${name} cannot be found.`, 404);
         return { Role: roleOutput(role) };
+      }),
+      action(GetPolicyCommand, (input) => {
+        const Arn = required(input, 'PolicyArn');
+        if (!directory.hasManagedPolicy(Arn)) throw new AwsError('NoSuchEntity', `Policy ${Arn} was not found.`, 404);
+        return { Policy: { Arn, PolicyName: Arn.replace(/.*\//, ''), IsAttachable: true, CreateDate: CREATED } };
       }),
       action(GetInstanceProfileCommand, (input) => {
         const name = required(input, 'InstanceProfileName');

@@ -179,6 +179,7 @@ const LISTED = 'prefix delimiter max-keys encoding-type';
 const OPERATIONS: Readonly<Record<string, Operation>> = {
   ListBuckets: { on: 'GET /', reads: 'prefix max-buckets continuation-token', run: listBuckets },
   GetBucketTagging: { on: 'GET /bucket', when: 'tagging', run: getBucketTagging },
+  GetBucketEncryption: { on: 'GET /bucket', when: 'encryption', run: getBucketEncryption },
   PutBucketTagging: { on: 'PUT /bucket', when: 'tagging', run: putBucketTagging },
   CreateBucket: { on: 'PUT /bucket', run: createBucket },
   HeadBucket: { on: 'HEAD /bucket', run: headBucket },
@@ -216,15 +217,14 @@ const OPERATIONS: Readonly<Record<string, Operation>> = {
   CompleteMultipartUpload: { on: 'POST /bucket/key', when: 'uploadId', run: completeUpload },
 };
 
-/** Parameters that select operations that the emulator lacks. */
+/** Parameters that select operations that the emulator lacks, apart from those above. */
 const OTHER_OPERATIONS: readonly string[] =
-  'accelerate acl analytics attributes cors encryption intelligent-tiering inventory legal-hold lifecycle logging metrics notification object-lock ownershipControls policy policyStatus publicAccessBlock replication requestPayment restore retention select torrent versioning website'.split(
+  'accelerate acl analytics attributes cors encryption intelligent-tiering inventory legal-hold lifecycle logging metrics notification object-lock ownershipControls policy policyStatus publicAccessBlock replication requestPayment restore retention select tagging torrent versioning website'.split(
     ' ',
   );
 
 /** Null for an unknown operation. */
 function operationOf({ method, query, headers }: WireRequest, { bucket, key }: Place): [string, Operation] | null {
-  if (OTHER_OPERATIONS.some((name) => query.has(name)) || (key !== null && query.has('tagging'))) return null;
   const place = `${method} ${bucket === null ? '/' : key === null ? '/bucket' : '/bucket/key'}`;
   const isSelected = (when: string): boolean => {
     const [name = '', value] = when.split('=');
@@ -233,7 +233,7 @@ function operationOf({ method, query, headers }: WireRequest, { bucket, key }: P
   const found = Object.entries(OPERATIONS).find(
     ([, { on, when }]) => on === place && (when === undefined || isSelected(when)),
   );
-  return found ?? null;
+  return OTHER_OPERATIONS.some((name) => query.has(name) && name !== found?.[1].when) ? null : (found ?? null);
 }
 
 function createBucket({ store, name, now }: S3Call): WireResponse {
@@ -260,6 +260,12 @@ function getBucketLocation({ store, name, request: { region } }: S3Call): WireRe
 function getBucketTagging({ bucket: { name, tags } }: S3Call): WireResponse {
   if (tags.size === 0) throw s3Error('NoSuchTagSet', 'The TagSet does not exist', { BucketName: name });
   return xmlResponse('Tagging', { TagSet: { Tag: [...tags].map(([Key, Value]) => ({ Key, Value })) } });
+}
+
+/** The emulator has no KMS, so every bucket has the default encryption of S3. */
+function getBucketEncryption({ bucket: _mustExist }: S3Call): WireResponse {
+  const Rule = { ApplyServerSideEncryptionByDefault: { SSEAlgorithm: 'AES256' } };
+  return xmlResponse('ServerSideEncryptionConfiguration', { Rule });
 }
 
 function putBucketTagging({ bucket, request }: S3Call): WireResponse {

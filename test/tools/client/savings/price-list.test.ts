@@ -26,10 +26,19 @@ afterEach(async () => {
   aws = null;
 });
 
+let nowMs = 0;
+const timer = {
+  now: () => nowMs,
+  sleep: async (ms: number) => {
+    nowMs += ms;
+  },
+};
+const THROTTLED = { status: 400, body: '{"__type":"ThrottlingException"}' };
+
 async function ask(script: (call: Call) => Reply, types: readonly string[], region = 'eu-central-1') {
   aws = await startScriptedAws(script);
   const credentials = async () => ({ accessKeyId: 'AKIDEXAMPLE', secretAccessKey: 'secret', sessionToken: 'token' });
-  return readPriceList({ region, credentials, endpoint: aws.endpoint }, types);
+  return readPriceList({ region, credentials, endpoint: aws.endpoint }, types, timer);
 }
 
 describe('readPriceList', () => {
@@ -49,10 +58,23 @@ describe('readPriceList', () => {
     expect(Filters).toContainEqual({ Type: 'TERM_MATCH', Field: 'instanceType', Value: 'm7g.large' });
   });
 
-  it('reads the prices of all instance types of a large spec', async () => {
+  it('reads the prices of all instance types of a large spec, within the rate limit', async () => {
     const types = Array.from({ length: 61 }, (_, i) => `m${i}.large`);
-    const { prices, problem } = await ask(() => ({ body: listOf(product('1')) }), types);
-    expect([prices.size, problem]).toEqual([61, null]);
+    const startMs = nowMs;
+    let calls = 0;
+    const limited = () => (++calls > 10 + (nowMs - startMs) / 200 ? THROTTLED : { body: listOf(product('1')) });
+    const { prices, problem } = await ask(limited, types);
+    expect([prices.size, problem, calls]).toEqual([61, null, 61]);
+    expect(nowMs - startMs).toBeLessThan(11_000);
+  });
+
+  it.each([
+    [4, null],
+    [5, 'cannot read the AWS Price List: the response was 400 (ThrottlingException)'],
+  ])('retries if others have used up the allowance %d times', async (refusals, problem) => {
+    let calls = 0;
+    const list = await ask(() => (++calls > refusals ? { body: listOf(product('1')) } : THROTTLED), ['a.b']);
+    expect(list.problem).toBe(problem);
   });
 
   it('explains denied, failed, and incomplete responses', async () => {

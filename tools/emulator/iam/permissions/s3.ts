@@ -12,6 +12,7 @@ import { needs, type PermissionHost } from './permission.js';
 const ACTIONS: Readonly<Record<string, string>> = {
   ListBuckets: 'ListAllMyBuckets',
   HeadBucket: 'ListBucket',
+  GetBucketEncryption: 'GetEncryptionConfiguration',
   ListObjects: 'ListBucket',
   ListObjectsV2: 'ListBucket',
   ListObjectVersions: 'ListBucketVersions',

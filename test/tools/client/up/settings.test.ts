@@ -1,0 +1,35 @@
+import { expect, it } from 'vitest';
+import { namedSettings, type SettingFlags, upCommand } from '../../../../tools/client/up/settings.js';
+
+const buckets = (count: number) => Array.from({ length: count }, (_, index) => `data${index}`).join();
+
+it.each<[SettingFlags, string]>([
+  [{ readBucket: 's3://two/, one,arn:aws:s3:::two' }, '--read-bucket one,two'],
+  [{ readBucket: buckets(10) }, `--read-bucket ${buckets(10)}`],
+  [{ writeBucket: 'None', secret: 'B,A' }, '--write-bucket none --secret A,B'],
+  [{ subnets: 'subnet-0000000b\tsubnet-0000000a\n' }, '--subnets subnet-0000000a,subnet-0000000b'],
+  [{ tag: 'b=c=d,Cost Center = Mu\u0308nchen,Names=x' }, "--tag 'Cost Center=München,Names=x,b=c=d'"],
+  [{ systemPackages: 'libpq-devel gcc-c++' }, '--system-packages gcc-c++,libpq-devel'],
+])('reads %j', (flags, text) => {
+  expect(upCommand('lab', namedSettings(flags, 'lab'))).toBe(`synkti up --cluster lab ${text}`);
+});
+
+it.each<[SettingFlags, string | RegExp]>([
+  [{ readBucket: '' }, '--read-bucket is empty'],
+  [{ readBucket: 'none,data' }, 'cannot combine'],
+  [{ readBucket: 's3://data/images' }, 'use "data" instead of "data/images"'],
+  [{ readBucket: buckets(11) }, 'at most 10'],
+  [{ writeBucket: 'data*' }, 'the name of an S3 bucket'],
+  [{ policy: 'AmazonS3FullAccess' }, 'the ARN of a managed policy'],
+  [{ subnets: 'vpc-0000000a' }, 'subnet IDs'],
+  [{ tag: 'team' }, 'KEY=VALUE'],
+  [{ tag: 'team=R&D' }, 'KEY=VALUE'],
+  [{ tag: 'synkti:cluster=other' }, 'reserved'],
+  [{ tag: 'Name=a' }, 'reserved'],
+  [{ tag: 'team=a,Team=b' }, 'twice'],
+  [{ systemPackages: 'ffmpeg' }, '--with conda:ffmpeg'],
+  [{ systemPackages: 'libpq-dev' }, 'a Debian name'],
+  [{ systemPackages: 'a;b' }, 'package names'],
+  [{ secret: 'TOKEN=planted' }, /^(?!.*planted).*secrets set NAME --cluster lab$/s],
+  [{ secret: 'SYNKTI_PYTHON' }, 'cannot start with SYNKTI_'],
+])('refuses %j', (flags, message) => expect(() => namedSettings(flags, 'lab')).toThrow(message));

@@ -1,0 +1,95 @@
+/** Checks that nodes can work in the subnets of `synkti up --subnets`. Network ACLs and firewalls are not checked. */
+import { DescribeRouteTablesCommand, DescribeSubnetsCommand, type RouteTable, type Subnet } from '@aws-sdk/client-ec2';
+import { allOf } from '../../../aws/pages.js';
+import { UserError } from '../../../core/text/user-error.js';
+import type { Session } from '../account/session.js';
+import { packagePath } from '../own-files.js';
+
+export interface NodeSubnet {
+  readonly subnetId: string;
+  readonly zone: string;
+  readonly routeTableId: string;
+  /** This is the ID of the default route's target, such as a NAT gateway, when the cluster was created. */
+  readonly gateway: string;
+}
+
+export interface Network {
+  readonly vpcId: string;
+  /** They are sorted by zone. */
+  readonly subnets: readonly NodeSubnet[];
+}
+
+/** Local Zones have names such as us-east-1-bos-1a, and offer few instance types. */
+export const isLocalZone = (zone: string): boolean => /\d-/.test(zone);
+
+/** @throws UserError */
+export async function readNetwork(session: Session, ids: readonly string[]): Promise<Network> {
+  const ec2 = await session.client('ec2');
+  const subnets = await allOf(
+    (NextToken) =>
+      ec2.send(new DescribeSubnetsCommand({ Filters: [{ Name: 'subnet-id', Values: [...ids] }], NextToken })),
+    ({ Subnets = [] }) => Subnets,
+  );
+  const missing = ids.find((id) => !subnets.some(({ SubnetId }) => SubnetId === id));
+  if (missing !== undefined) {
+    throw new UserError(
+      `Your account has no subnet ${missing} in ${session.region}. Check the ID, or select another Region or account with --region or --profile.`,
+    );
+  }
+  const Filters = [{ Name: 'vpc-id', Values: [subnets[0]?.VpcId ?? ''] }];
+  const tables = await allOf(
+    (NextToken) => ec2.send(new DescribeRouteTablesCommand({ Filters, NextToken })),
+    ({ RouteTables = [] }) => RouteTables,
+  );
+  return networkOf(subnets, tables);
+}
+
+/** @param tables all route tables of the VPC. @throws UserError */
+export function networkOf(subnets: readonly Subnet[], tables: readonly RouteTable[]): Network {
+  const [vpcId = '', otherVpc] = new Set(subnets.map(({ VpcId }) => VpcId));
+  if (otherVpc !== undefined) {
+    throw new UserError(`The subnets belong to different VPCs, ${vpcId} and ${otherVpc}. Use subnets of one VPC.`);
+  }
+  const checked = subnets.map((one) => checkSubnet(one, tables)).sort((a, b) => a.zone.localeCompare(b.zone, 'en'));
+  for (const [index, { subnetId, zone }] of checked.entries()) {
+    const next = checked[index + 1];
+    if (next?.zone !== zone) continue;
+    throw new UserError(
+      `The subnets ${subnetId} and ${next.subnetId} are both in ${zone}, but EC2 Fleet accepts only one subnet per zone. Leave out one of them.`,
+    );
+  }
+  return { vpcId, subnets: checked };
+}
+
+function checkSubnet(subnet: Subnet, tables: readonly RouteTable[]): NodeSubnet {
+  const { SubnetId: subnetId = '', AvailabilityZone: zone = '' } = subnet;
+  const unusable = (reason: string): UserError => new UserError(`Nodes cannot run in ${subnetId}, because ${reason}`);
+  if (isLocalZone(zone)) throw unusable(`it is in the Local Zone ${zone}. Use a subnet in an Availability Zone.`);
+  if (subnet.Ipv6Native === true || subnet.AvailableIpAddressCount === 0) {
+    throw unusable('it has no free IPv4 addresses. Use another subnet.');
+  }
+  // A subnet without a route table of its own uses the main one of its VPC.
+  const { RouteTableId: routeTableId = '', Routes = [] } =
+    tables.find(({ Associations }) => Associations?.some(({ SubnetId }) => SubnetId === subnetId)) ??
+    tables.find(({ Associations }) => Associations?.some(({ Main }) => Main === true)) ??
+    {};
+  const route = Routes.find(({ DestinationCidrBlock }) => DestinationCidrBlock === '0.0.0.0/0');
+  if (route === undefined) {
+    throw unusable(
+      `its route table ${routeTableId} has no route to the internet (0.0.0.0/0). Nodes need one to reach AWS and to install packages. Use a subnet with a NAT gateway. For a network that has only VPC endpoints or a proxy, see\n${packagePath('docs/network.md')}`,
+    );
+  }
+  const gateway =
+    route.NatGatewayId ?? route.GatewayId ?? route.TransitGatewayId ?? route.NetworkInterfaceId ?? 'another network';
+  if (route.State === 'blackhole') {
+    throw unusable(
+      `its route to the internet leads to ${gateway}, which is no longer available. Repair the route table ${routeTableId}, or use another subnet.`,
+    );
+  }
+  if (gateway.startsWith('igw-') && subnet.MapPublicIpOnLaunch !== true) {
+    throw unusable(
+      'it uses an internet gateway but does not assign public IP addresses. Use a subnet with a NAT gateway, or enable "Auto-assign public IPv4 address" for this one.',
+    );
+  }
+  return { subnetId, zone, routeTableId, gateway };
+}
