@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { runSimulation, runUnsafeSimulation } from '@cloud-copilot/iam-simulate';
+import { runSimulation } from '@cloud-copilot/iam-simulate';
 import { Template } from 'aws-cdk-lib/assertions';
 import { afterAll, expect, it } from 'vitest';
 import { ALL_TYPES, chooseTypes, GPU_MODELS } from '../../tools/client/up/instance-types.js';
@@ -74,13 +74,14 @@ async function decide(role: string, action: string, resource: string, { managed 
   };
   const simulation = {
     identityPolicies: documents.map((policy, index) => ({ name: `policy-${index}`, policy })),
+    ...(action.startsWith('kms:') && { resourcePolicy: defaultKeyPolicy }),
     serviceControlPolicies: [],
     resourceControlPolicies: [],
     request: { action, principal: roleArn(id), resource: { accountId: account, resource }, contextVariables: context },
   };
-  // The simulator's check of a request drops the keys of an encryption context, which this function keeps.
-  if (action.startsWith('kms:')) return runUnsafeSimulation({ ...simulation, resourcePolicy: defaultKeyPolicy }, {});
-  const response = await runSimulation(simulation, { simulationMode: 'Strict' });
+  // The simulator drops the keys of an encryption context, so another key with a text value takes the place of this one.
+  const text = JSON.stringify(simulation).replaceAll('"kms:EncryptionContext:aws:s3:arn"', '"aws:PrincipalTag/arn"');
+  const response = await runSimulation(JSON.parse(text), { simulationMode: 'Strict' });
   if (response.resultType === 'error') throw new Error(JSON.stringify(response.errors));
   return response.overallResult;
 }

@@ -291,7 +291,8 @@ it('can repeat or delete a creation that failed, and names its bucket', async ()
   const plan = await planUp(session, { cluster: 'default', named: {}, release: '0.9.0', ownPython: null });
   expect(plan).toMatchObject({ action: 'create', after: SMALL });
   expect(await down({ yes: true, json: true, endpoint: emulator.endpoint })).toBe(0);
-  expect(printed.stderr.match(/^ {2}aws s3 .* --region us-east-1 --endpoint-url http\S+$/gm)).toHaveLength(2);
+  expect(printed.stderr.match(/^ {2}aws s3 .* --region us-east-1 --endpoint-url http\S+$/gm)).toHaveLength(1);
+  expect(printed.stderr.match(/^ {2}synkti tasks .* --bucket .* --endpoint http\S+$/gm)).toHaveLength(4);
   expect(JSON.parse(printed.stdout)).toMatchObject({ deleted: true, bucket: base.bucket, openTasks: null });
 });
 

@@ -47,7 +47,8 @@ CAUSES = {
         " Workload.tasks. With --local, install them on this machine."
     ),
     r"Git operation failed|401 Unauthorized|403 Forbidden": (
-        "The node cannot fetch a package, and has none of your logins. Put its wheel into the project, and list that path."
+        "The node cannot fetch a package, and has none of your logins. For a private index, give the cluster its password"
+        " with the --secret flag of up (see docs/up.md). Otherwise, put the wheel into the project, and list that path."
     ),
     r"dns error|error sending request|invalid peer certificate|NewConnectionError|CERTIFICATE_VERIFY": (
         "The node cannot reach the package index. Check its route to the internet, and the settings of pip."
@@ -180,8 +181,9 @@ def uncomment(block: re.Match[str]) -> str:
 def install_tools(needed: list[str], folder: Path, user: dict[str, Any] | None) -> None:
     """The user's index can be a mirror without which nothing is reached, or have only their private packages."""
     pip = [sys.executable, "-m", "pip", "install", "--quiet", "--no-warn-conflicts", "--target", str(folder), *needed]
-    if user and (user["defaultIndex"] or os.environ.keys() & {"PIP_INDEX_URL", "PIP_NO_INDEX"}):
-        variables = {"PIP_INDEX_URL": user["defaultIndex"] or "", **os.environ}
+    index = user["defaultIndex"] if user else None
+    if index or os.environ.keys() & {"PIP_INDEX_URL", "PIP_NO_INDEX"}:
+        variables = {"PIP_INDEX_URL": index or "", **os.environ}
         if subprocess.run(pip, env=variables, check=False).returncode == 0:
             return
         print("Note: your index does not provide the installer uv, so it comes from pip's default index.", flush=True)
