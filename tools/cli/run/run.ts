@@ -46,7 +46,7 @@ Synkti installs dependencies from the first of these that it finds: the
 script's inline metadata, uv.lock, poetry.lock, environment.yml,
 requirements.txt, pyproject.toml.
 
-To avoid repeating flags, put lines such as memory = "16G" in synkti.toml, or
+To avoid repeating flags, put lines such as memory = "16GiB" in synkti.toml, or
 under [tool.synkti] in pyproject.toml. Flags override these settings.
 
 Exit codes: the program's own exit code; 1 the task ended without one, or its

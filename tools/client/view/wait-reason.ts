@@ -303,7 +303,11 @@ function withoutSuitableNode(spec: Spec, nodes: number, limit: string | null, ne
     const delay = nodes === 0 ? ' Just after its first deployment, that can take five minutes.' : '';
     return reason('launching', `${lack} The cluster is about to add one.${delay} If it does not, run: synkti doctor`);
   }
-  if (nodes === 0) return reason('limit', `${lack} To add one, run: synkti scale 1`, true);
+  if (nodes === 0) {
+    // A deletion starts by scaling the cluster to zero.
+    const text = `${lack} It is being deleted, or was scaled to zero. If it was scaled, run: synkti scale 1`;
+    return reason('limit', text, true);
+  }
   if (need?.gpuModels !== undefined) {
     const text = `${lack} Accept more models with --gpus, or use Scaling.queue, which launches nodes that fit.`;
     return reason('cannot-run', text, true);
