@@ -8,10 +8,12 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { App } from 'aws-cdk-lib';
+import { DEFAULTS } from '../../tools/client/up/settings.js';
 import { ALL } from '../../tools/client/verify/experiments.js';
 import { templateFor } from '../../tools/client/verify/template.js';
 import { APPS } from './apps.js';
 import { EXAMPLES } from './examples.js';
+import { stackOfUp, TEAM } from './up-app.js';
 
 const BUNDLES = join(import.meta.dirname, 'bundles');
 
@@ -47,8 +49,15 @@ function verifyTemplate(folder: string): string {
   return path;
 }
 
+function teamTemplate(folder: string): string {
+  const record = { ...DEFAULTS, ...TEAM, release: '0.8.0', zones: ['eu-west-1a'], types: ['m6i.xlarge'] };
+  const stack = stackOfUp({ cluster: 'lab', account: '123456789012', region: 'eu-west-1', record }, join(folder, 'up'));
+  App.of(stack)?.synth();
+  return join(folder, 'up', stack.templateFile);
+}
+
 function lint(folder: string): number {
-  const templates = [...synthesize(folder), verifyTemplate(folder)];
+  const templates = [...synthesize(folder), verifyTemplate(folder), teamTemplate(folder)];
   const args = ['--regions', 'eu-west-1', '--ignore-checks', 'W', 'I', '--template', ...templates];
   const { status, stdout, stderr } = spawnSync('cfn-lint', args, { encoding: 'utf8', maxBuffer: 64 * 1_048_576 });
   if (status !== 0) {

@@ -10,7 +10,7 @@ import { METADATA_KEY, recordOf, type UpRecord } from '../../tools/client/up/sta
 import { LIST_RULES, type ListName } from '../../tools/client/up/team-settings.js';
 import { fill } from './resolve.js';
 import { complaints } from './synth.js';
-import { PLAIN, stackOfUp } from './up-app.js';
+import { PLAIN, stackOfUp, TEAM } from './up-app.js';
 
 const [account, region] = ['111122223333', 'eu-west-1'];
 const root = mkdtempSync(join(tmpdir(), 'synkti-up-team-'));
@@ -24,23 +24,7 @@ function synthesize(settings: Partial<UpRecord>, cluster = 'lab') {
   return { record, stack, template: Template.fromStack(stack) };
 }
 
-const subnets = [...'ab'].map((letter) => ({
-  subnetId: `subnet-0000000${letter}`,
-  zone: region + letter,
-  routeTableId: 'rtb-1',
-  gateway: 'nat-1',
-}));
-const { record, stack, template } = synthesize({
-  readBuckets: ['data'],
-  writeBuckets: ['results'],
-  policies: ['arn:aws:iam::aws:policy/AmazonS3FullAccess'],
-  subnets: subnets.map(({ subnetId }) => subnetId),
-  network: { vpcId: 'vpc-1', subnets },
-  tags: ['Cost Center=München', 'note=new SynktiCluster totalVCpuMax: 1=2'],
-  systemPackages: ['graphviz'],
-  secrets: ['PIP_INDEX_URL'],
-  qualifier: 'company',
-});
+const { record, stack, template } = synthesize(TEAM);
 const { Resources, Metadata } = template.toJSON();
 const roleIds = Object.keys(template.findResources('AWS::IAM::Role'));
 const roleId = (start: string) => roleIds.find((id) => id.startsWith(start)) ?? '';
@@ -183,7 +167,7 @@ it.each(Object.keys(LIST_RULES))('refuses stored %s that could be more than text
 });
 
 it('gives tasks no credentials without a bucket or a policy', () => {
-  const plain = synthesize({ secrets: ['TOKEN'], network: { vpcId: 'vpc-1', subnets: subnets.slice(1) } });
+  const plain = synthesize({ secrets: ['TOKEN'], network: { vpcId: 'vpc-1', subnets: TEAM.network.subnets.slice(1) } });
   expect(JSON.stringify(plain.template.findResources('AWS::SSM::Parameter'))).not.toContain('roleArn');
 });
 

@@ -115,7 +115,16 @@ async function eventsOf({ environment }: User, stack: string): Promise<string[]>
 
 async function upThenApp(user: User): Promise<void> {
   const asksForGpus = /is ready[\s\S]*request-service-quota-increase/;
-  shows(user, 'synkti up lab --max-vcpus 5 --gpus L4 --yes', asksForGpus, 'a new account gets a cluster, and advice');
+  user.shell('aws s3 mb s3://results && echo value | synkti secrets set TOKEN --cluster lab');
+  const subnets = `--subnets "$(aws ec2 describe-subnets --query 'Subnets[?DefaultForAz].SubnetId' --output text)"`;
+  const access = '--write-bucket results --policy arn:aws:iam::aws:policy/AmazonS3ReadOnlyAccess --secret TOKEN';
+  const team = `${subnets} ${access} --tag team=ml --system-packages jq`;
+  shows(
+    user,
+    `synkti up lab --max-vcpus 5 --gpus L4 ${team} --yes`,
+    asksForGpus,
+    'a new account gets a cluster, and advice',
+  );
   user.shell('synkti submit --cluster lab --id long -- sleep 3600');
   await user.repeat('synkti tasks list long --cluster lab --json', /"state": "running"/);
   const before = await eventsOf(user, 'synkti-lab');

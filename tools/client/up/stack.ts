@@ -51,7 +51,11 @@ const record = z.object({
   network: z.object({ vpcId: word, subnets: z.array(subnet).min(1) }).optional(),
 });
 
-/** `GetTemplate` returns a question mark for each character outside ASCII, so tags are stored with percent-encoding. */
+/**
+ * `GetTemplate` returns a question mark for each character outside ASCII, so tags are stored with percent-encoding.
+ *
+ * @see https://github.com/aws-cloudformation/cloudformation-coverage-roadmap/issues/814
+ */
 export const storedForm = (record: UpRecord): object => ({ ...record, tags: record.tags.map(encodeURI) });
 
 export interface UpStack {
