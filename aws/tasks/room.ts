@@ -42,6 +42,8 @@ export interface Room {
   readonly launchable?: Launchable;
   /** False: only containers are allowed. */
   readonly processes?: boolean;
+  /** The names of the variables and secrets that the cluster gives to every task. */
+  readonly variables?: readonly string[];
   /** Origin of the numbers, for messages. */
   readonly source: string;
 }
@@ -58,7 +60,7 @@ export function tasksOf(spec: Spec): TasksWorkload {
 
 /** Reads the sizes of the instance types from EC2 only if the spec and their names do not tell them. */
 export async function roomOf(session: { client(name: 'ec2'): Promise<EC2Client> }, spec: Spec): Promise<Room> {
-  const { memoryMiB, gpuMemoryMiB, processes = true } = tasksOf(spec);
+  const { memoryMiB, gpuMemoryMiB, processes = true, environment, secrets } = tasksOf(spec);
   const types = [...new Set(spec.launch.pools.map((pool) => pool.instanceType))].sort();
   const allow = (known: readonly NodeType[] | null): AllowedTypes | undefined =>
     known === null ? undefined : { types: known, memoryMiB, totalVCpuMax: spec.scaling?.totalVCpuMax };
@@ -67,6 +69,7 @@ export async function roomOf(session: { client(name: 'ec2'): Promise<EC2Client> 
     memoryMiB,
     gpuMemoryMiB,
     processes,
+    variables: Object.keys({ ...environment, ...secrets }),
     gpus: null,
     allowed,
     launchable: launchable(spec.launch),

@@ -29,6 +29,8 @@ interface Planned extends Pick<Program, 'command' | 'script'> {
   readonly isFlags: boolean;
   /** The code that an Executor adds. */
   readonly added: Files | undefined;
+  /** The cluster itself sets these variables. */
+  readonly provided: readonly string[] | undefined;
 }
 
 const CHECKPOINT_MODULE =
@@ -122,7 +124,7 @@ const MACHINE_VARIABLE =
 const READS_VARIABLE = /(?:\$[{(]?|\b(?:get)?env(?:iron|_var)?\b.{0,12}?\s*["':])([A-Z][A-Z\d_]+)\b/g;
 
 /** A program that has a default for such a variable succeeds with another result. The note never shows a value. */
-function shellVariableNotes({ project, command, task, isFlags }: Planned): string[] {
+function shellVariableNotes({ project, command, task, isFlags, provided = [] }: Planned): string[] {
   const namesIn = (text: string): string[] => [...text.matchAll(READS_VARIABLE)].map(([, name = '']) => name);
   const read = new Set([
     ...namesIn(command.join(' ')),
@@ -133,7 +135,9 @@ function shellVariableNotes({ project, command, task, isFlags }: Planned): strin
   const given = { ...task.environment, ...task.each, ...secretsOfTask(task) };
   const names = Object.keys(process.env)
     .filter((name) => (read.has(name) || LIBRARY_VARIABLE.test(name)) && !MACHINE_VARIABLE.test(name))
-    .filter((name) => !(name in given) && !command.some((word) => word.startsWith(`${name}=`)))
+    .filter(
+      (name) => !(name in given) && !provided.includes(name) && !command.some((word) => word.startsWith(`${name}=`)),
+    )
     .sort();
   if (names.length === 0) return [];
   const fix = isFlags ? '--env NAME, or --secret NAME for a credential' : 'env, or secrets for a credential';

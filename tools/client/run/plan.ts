@@ -139,7 +139,17 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
     ...packages.notes,
     ...(repository?.notes ?? []),
     ...results.notes,
-    ...commandNotes({ project, options, packages, command, script, task, isFlags, added: request.files }),
+    ...commandNotes({
+      project,
+      options,
+      packages,
+      command,
+      script,
+      task,
+      isFlags,
+      added: request.files,
+      provided: room?.variables,
+    }),
     ...parsed.notes,
   ]);
   // The note on a virtual environment advises a setup, which is of use only to a task without one.

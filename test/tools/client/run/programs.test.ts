@@ -114,6 +114,8 @@ it.each([
   ['pyhton: command not found', {}, null],
   ['sh: 1: ffmpeg: not found', { setup: 'true' }, null],
   ["KeyError: 'API_TOKEN'", {}, null],
+  ['botocore.exceptions.NoCredentialsError: Unable to locate credentials', {}, null],
+  ['ClientError: An error occurred (403) when calling the HeadObject operation: Forbidden', {}, null],
   ['the node ran out of memory, and the kernel ended the task', {}, { memory: '8GiB' }],
   [
     "PermissionError: [Errno 13] Permission denied: '/var/lib/synkti/running/a/work/../out'",
@@ -128,4 +130,13 @@ it.each([
   const plan = await planRun({ folder, command: ['tool', 'x'], fields });
   const found = await diagnose({ ...plan, env: { API_TOKEN: '1' } }, { state: 'failed', tail: `${tail}\n` } as Lease);
   expect(found?.changes).toEqual(changes);
+});
+
+it('does not ask for a variable that the cluster gives to every task', async ({ onTestFinished }) => {
+  onTestFinished(() => void vi.unstubAllEnvs());
+  for (const name of ['SHARED_TOKEN', 'OWN_TOKEN']) vi.stubEnv(name, '1');
+  const room = { memoryMiB: null, gpuMemoryMiB: 0, gpus: null, source: '', variables: ['SHARED_TOKEN'] };
+  const folder = folderWith({ 'a.sh': 'echo $SHARED_TOKEN $OWN_TOKEN' });
+  const { notes } = await planRun({ folder, command: ['sh', 'a.sh'], fields: {} }, room);
+  expect(notes.join().match(/\w+_TOKEN/g)).toEqual(['OWN_TOKEN']);
 });

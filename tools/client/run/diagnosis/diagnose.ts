@@ -37,6 +37,19 @@ const missingVariable: Rule = ({ tail, env, task }) => {
   return { cause: `${cause} Add --secret ${name} after you have stored it: synkti secrets set ${name}`, changes: null };
 };
 
+/** boto3, the AWS CLI, s3fs, and pyarrow. */
+const NO_AWS_ACCESS =
+  /Unable to locate credentials|An error occurred \((AccessDenied\w*|403)\) when calling|is not authorized to perform|AWS Error ACCESS_DENIED|^PermissionError: (Forbidden|Access Denied)$/m;
+
+const missingAwsAccess: Rule = ({ tail }) =>
+  NO_AWS_ACCESS.test(tail)
+    ? {
+        cause:
+          'The task lacks access to AWS, because tasks do not use your own credentials. Give the cluster access with the flags --read-bucket, --write-bucket, or --policy of the up command, or with the option role in a CDK app. For the local cluster, pass access keys with --secret.',
+        changes: null,
+      }
+    : null;
+
 /** These errors are what a program usually gets from a library that has changed. */
 const OTHER_VERSION =
   /^(ImportError|AttributeError|TypeError: .*(keyword|positional) argument|ValueError: numpy\.dtype size|\S*InvalidParameterError)/m;
@@ -68,6 +81,7 @@ const failedInstallation: Rule = (failure) => {
 const RULES: readonly Rule[] = [
   missingModule,
   missingProgram,
+  missingAwsAccess,
   missingPath,
   missingVariable,
   missingRepository,
