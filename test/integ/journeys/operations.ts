@@ -63,7 +63,7 @@ async function operate(user: User): Promise<void> {
   check(shown.includes('server.mjs'), 'exec shows the process of the workload', shown);
   check(!shown.includes(password), 'ps and the agent log do not contain the secret');
   const refused = user.shell('synkti exec --cluster web -- uptime', { codes: [2] });
-  check(/To use every node, add --all/.test(refused), 'exec does not run on every node by accident', refused);
+  check(/add --all to use every node/.test(refused), 'exec does not run on every node by accident', refused);
 
   const state = user.shell('synkti status --cluster web --json');
   const node = /"instanceId": "(i-[0-9a-f]+)"/.exec(state)?.[1];

@@ -221,7 +221,7 @@ describe('the printed permissions', () => {
       Action: one.Action.filter((action) => action !== 'cloudformation:CreateStack'),
     }));
     const { code, err } = await (await runAs(cloud, { ...policy, Statement })).ended;
-    expect(err).toMatch(/^synkti: \S+operator\/ada may not call cloudformation:CreateStack on .*--permissions\n$/);
+    expect(err).toMatch(/^synkti: \S+operator\/ada may not call cloudformation:CreateStack on .*\n.*--permissions\n$/);
     expect(code).toBe(2);
   });
 });
