@@ -1,7 +1,7 @@
-"""Runs Python programs and functions on EC2 Spot Instances. docs/python.md is the guide.
+"""Run Python functions and programs on EC2 Spot Instances.
 
-Each name is loaded at its first use, so `import synkti` starts neither Node.js nor the CDK. Tasks get this file too,
-without the modules that submit work.
+Use `Executor` to run functions in parallel, and `submit` to run a whole program. Inside a running task, use
+`checkpoint` to save progress and `report` to return a result. See docs/python.md and docs/python-reference.md.
 """
 
 from __future__ import annotations
@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     from ._tasks import submit as submit
     from ._tasks import task as task
 else:
+    # Names load on first use, so that `import synkti` starts neither Node.js nor the CDK. Tasks get this file too,
+    # without the modules that submit work.
     _MODULES = {
         **dict.fromkeys(["CallFailed", "RemoteError", "SynktiError", "TaskFailed", "UsageError"], "_errors"),
         **dict.fromkeys(["Task", "submit", "task"], "_tasks"),
@@ -37,7 +39,9 @@ else:
         return importlib.util.find_spec(f"{__name__}.{module}") is not None
 
     def _only_outside_tasks(*args: object, **options: object) -> None:
-        raise RuntimeError("A task cannot submit work. It has only synkti.checkpoint and synkti.report.")
+        raise RuntimeError(
+            "Cannot submit work from inside a task. Only synkti.checkpoint and synkti.report work there."
+        )
 
     def __getattr__(name: str) -> object:
         if name in _MODULES and not _has(_MODULES[name]):
@@ -45,7 +49,7 @@ else:
             return type(name, (), {"__init__": _only_outside_tasks})
         if name in _CONSTRUCT and not _has("_jsii"):
             raise ImportError(
-                f"{name} belongs to the CDK construct. Uninstall synkti-light, and install the full wheel."
+                f"{name} is part of the CDK construct. To use it, uninstall synkti-light and install the full wheel."
             )
         if name not in _MODULES and name not in _CONSTRUCT:
             raise AttributeError(f"module 'synkti' has no attribute {name!r}")

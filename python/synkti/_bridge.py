@@ -86,7 +86,7 @@ def _plain(value: Any) -> Any:
         return dict(value)
     if isinstance(value, Iterable) and not isinstance(value, (bytes, set)):
         return list(value)
-    raise TypeError(f"An option of a task cannot be a {type(value).__name__}: {value!r}")
+    raise TypeError(f"A task option cannot be of type {type(value).__name__}: {value!r}")
 
 
 class Bridge:
@@ -159,7 +159,7 @@ class Bridge:
                 reply.set_result(_ENDED)
 
 
-_ENDED = {"error": "The Node.js process of Synkti has ended. It needs Node.js 20.19 or later.", "isUsage": False}
+_ENDED = {"error": "Synkti's Node.js process exited. Check that you have Node.js 20.19 or later.", "isUsage": False}
 _current: Bridge | None = None
 _starting = threading.Lock()
 

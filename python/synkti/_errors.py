@@ -2,30 +2,30 @@
 
 
 class SynktiError(Exception):
-    """Something has failed. The command line would end with exit code 1."""
+    """The base class of Synkti's exceptions. It is raised where the command line would exit with code 1."""
 
     __module__ = "synkti"
 
 
 class UsageError(SynktiError):
-    """An option, a file, the credentials, or a permission is wrong. The command line would end with exit code 2."""
+    """An option or file is invalid, or credentials or permissions are missing. Corresponds to exit code 2."""
 
     __module__ = "synkti"
 
 
 class TaskFailed(SynktiError):
-    """A task has failed, was canceled, or waits for such a task."""
+    """The task failed or was canceled, or it cannot start because that happened to a task it depends on."""
 
     __module__ = "synkti"
 
 
 class CallFailed(SynktiError):
-    """A call has neither returned nor raised an exception, because its process or its task has ended."""
+    """A call could not finish, for example because it crashed, ran out of memory, or its setup failed."""
 
     __module__ = "synkti"
 
 
 class RemoteError(SynktiError):
-    """The text of a call's exception that cannot be rebuilt in this process."""
+    """A call raised an exception that cannot be recreated in your process. The message describes the original."""
 
     __module__ = "synkti"

@@ -40,29 +40,38 @@ _FIELDS = (
     *("project", "results_from", "git", "active", "extra", "group", "with_"),
 )
 _POOL_OPTIONS = {
-    "mp_context": "The nodes start the processes, so leave it out.",
-    "max_tasks_per_child": "Leave it out. To give each call a new process, use checkpoint=True.",
+    "mp_context": "Remove it, because worker processes are started on the nodes.",
+    "max_tasks_per_child": "To run each call in a new process, use checkpoint=True.",
 }
 # With this much, the calls can use all vCPUs of a node that has 2 GiB for each.
 _MIB_PER_CPU = 1024
 
 
 class Executor(concurrent.futures.Executor):
-    """Runs calls as tasks, which continue on another node when theirs is lost. A call can therefore run twice.
+    """A `concurrent.futures.Executor` that runs functions on a cluster.
+
+    If a node is lost, its unfinished calls run again on another node, so your functions should be safe to repeat.
 
     Args:
-        max_workers: The most calls that run at once. By default, only the cluster limits them.
-        initializer, initargs: Each process makes this call first. The globals that it sets last for the later calls.
-        time_limit: How long one call may run, as seconds, a timedelta, or a text such as "10m". It then raises TimeoutError.
-        cpus: The vCPUs of one call.
-        memory: The memory of one call, such as "16G". The default is 1 GiB for each vCPU.
-        packages: Requirements of pip, in place of the project's. A bare name gets the version that is installed here.
-        workdir: The project, which is sent now. Later calls also get reloaded modules, and changed files that they name.
-        checkpoint: Makes each call a task of its own, which continues from its `synkti.checkpoint`.
-        name: Lets the work outlive this program. A program that makes the same calls attaches to it.
-        cluster, endpoint, local: Select the cluster, like the flags of the command line.
-        fields: gpus, gpu_memory, gpu_models, disk, env, secrets, data, setup, setup_files, and priority of a task,
-            and project, results_from, git, active, extra, group, and with_, like the flags of `synkti run`.
+        max_workers: The maximum number of calls that run at once. Defaults to as many as fit on the cluster.
+        initializer: A function that runs once in each worker process. Calls can use the global variables it sets.
+        initargs: The arguments to pass to `initializer`.
+        time_limit: How long each call may run before it raises `TimeoutError`. Pass a number of seconds, a `timedelta`,
+            or a string such as `"10m"`.
+        cpus: The number of vCPUs to reserve for each call.
+        memory: The memory to reserve for each call, such as `"16G"`. Defaults to 1 GiB per vCPU.
+        packages: A list of pip requirements to install instead of the project's dependencies. A name without a version
+            is pinned to the version that you have installed.
+        workdir: The project directory, which is uploaded when you create the Executor.
+        checkpoint: Run each call as a separate task, so that it can save its progress with `synkti.checkpoint`.
+        name: Keep the calls running after this program exits. To collect their results, run the program again with the
+            same name.
+        cluster: The name of the cluster. Defaults to `SYNKTI_CLUSTER`, or to the only cluster in the Region.
+        endpoint: The URL of a running AWS emulator to use instead of AWS.
+        local: Use the cluster on this machine, which needs no AWS account.
+        **fields: Other task options, which work like the flags of `synkti run`: `gpus`, `gpu_memory`, `gpu_models`,
+            `disk`, `env`, `secrets`, `data`, `setup`, `setup_files`, `priority`, `project`, `results_from`, `git`,
+            `active`, `extra`, `group`, and `with_`.
     """
 
     def __init__(
@@ -116,11 +125,11 @@ class Executor(concurrent.futures.Executor):
                 error.args = (_with_keywords(str(error)),)
             raise
         if requirements and requirements != list(packages or ()):
-            say(f"The packages get the versions of this program: {' '.join(requirements)}")
+            say(f"Pinned these packages to your installed versions: {' '.join(requirements)}")
         if self._earlier.batches:
-            say(f"Attached to {name}. Its finished calls do not run again.")
+            say(f"Attached to {name}. Calls that already finished will not run again.")
         if notebooks := self._earlier.changed_notebooks:
-            say(f"Changed since the start of {name}: {', '.join(notebooks)}. If calls read that, use another name.")
+            say(f"{', '.join(notebooks)} changed after {name} started. If that affects results, use a new name.")
         # Dask reads this attribute.
         self._max_workers: int = min(max_workers or sys.maxsize, opened["callsAtOnce"])
         # With a second task for each place, a node need not wait for this program.
@@ -152,14 +161,18 @@ class Executor(concurrent.futures.Executor):
 
     @property
     def id(self) -> str:
-        """The ID of the array that runs the calls, for `synkti.task` and `synkti tasks`."""
+        """The ID of the task array that runs the calls. Pass it to `synkti.task` or `synkti tasks`."""
         return self._scheduler.work.id
 
     def __reduce__(self) -> Any:
         raise TypeError("An Executor cannot be pickled, and a call cannot submit further calls.")
 
     def submit(self, fn: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> concurrent.futures.Future[T]:
-        """Pickles the call at once, and raises the error if that fails."""
+        """Schedules `fn(*args, **kwargs)` and returns a `Future` for its result.
+
+        The function and its arguments are pickled immediately, so pickling errors are raised here. Once the call starts
+        uploading, its future counts as running and can no longer be canceled individually.
+        """
         return self._submit(fn, args, kwargs)
 
     def map(
@@ -170,9 +183,14 @@ class Executor(concurrent.futures.Executor):
         chunksize: int = 1,
         **options: Any,
     ) -> Iterator[T]:
-        """Sends `chunksize` items as one call, unless the work has a name or checkpoints.
+        """Calls `fn` on every item in parallel, and returns an iterator over the results in input order.
 
-        Each item still has its own random seeds, exception, and time limit.
+        Args:
+            timeout: How many seconds to wait for all results before raising `TimeoutError`.
+            chunksize: The number of items to send together. They run one after another and share one copy of the
+                function, its globals, and common arguments, but each has its own random seeds, exception, and time
+                limit. Ignored if the Executor has a `name` or `checkpoint=True`.
+            **options: Other options of the standard `Executor.map`, such as `buffersize` in Python 3.14.
         """
         work = self._scheduler.work
         if not isinstance(chunksize, numbers.Integral) or chunksize <= 1 or work.is_named or work.has_checkpoints:
@@ -217,7 +235,12 @@ class Executor(concurrent.futures.Executor):
             return call.future
 
     def shutdown(self, wait: bool = True, *, cancel_futures: bool = False) -> None:
-        """With `cancel_futures`, the calls that no task has yet are canceled."""
+        """Stops accepting new calls. A `with` block does this for you.
+
+        Args:
+            wait: Wait until the remaining calls have finished.
+            cancel_futures: Cancel the calls that have not been sent to the cluster yet.
+        """
         self._end(Phase.DROPPING if cancel_futures else Phase.FINISHING, wait)
 
     def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
@@ -270,11 +293,11 @@ def _pickling_advice(error: Exception, is_initializer: bool) -> str:
         )
     if is_initializer:
         return (
-            "The initializer takes along initargs, and what it uses of your script. "
+            "The initializer is pickled together with initargs and the global variables that it uses. "
             "Create the object inside the initializer, and assign it to a global."
         )
     return (
-        "A call takes along its arguments, and what its function uses of your script. "
+        "The function is pickled together with its arguments and the global variables that it uses. "
         "Create the object inside the function, or move its definition into a module of your project."
     )
 
@@ -286,7 +309,7 @@ def _seconds(time_limit: object) -> float | None:
     seconds = time_limit.total_seconds() if isinstance(time_limit, datetime.timedelta) else time_limit
     if isinstance(seconds, bool) or not isinstance(seconds, numbers.Real) or not 0 < float(seconds) < math.inf:
         raise UsageError(
-            f'time_limit must be a positive number of seconds or a text such as "10m", not {time_limit!r}.'
+            f'time_limit must be a positive number of seconds or a string such as "10m", not {time_limit!r}.'
         )
     return float(seconds)
 
@@ -306,16 +329,16 @@ def _check(
     if isinstance(packages, str):
         raise TypeError(f"packages must be a list, such as {packages.split()!r}.")
     if packages is not None and "setup" in fields:
-        raise TypeError("Use either packages or setup.")
+        raise TypeError("packages and setup cannot be combined. Pass only one of them.")
     if not isinstance(checkpoint, bool):
         raise TypeError("checkpoint must be True or False. A call saves its state with synkti.checkpoint.")
     if initializer is not None and not callable(initializer):
         raise TypeError("initializer must be a callable")
     for key in fields.keys() - _FIELDS:
         if key in _POOL_OPTIONS:
-            raise TypeError(f"Unlike a process pool, an Executor has no option {key}. {_POOL_OPTIONS[key]}")
+            raise TypeError(f"synkti.Executor does not support {key}. {_POOL_OPTIONS[key]}")
         raise TypeError(
-            f"An Executor has no option {key}. Of a task's fields, it has cpus, memory, time_limit, {', '.join(_FIELDS)}."
+            f"Unknown Executor option {key}. The supported task options are cpus, memory, time_limit, {', '.join(_FIELDS)}."
         )
 
 

@@ -18,7 +18,7 @@ _PRE_DISPATCH = 10_000
 
 
 class SynktiBackend(ParallelBackendBase):  # type: ignore[misc]
-    """The further keywords of `parallel_config` are those of the Executor. `n_jobs` is its `max_workers`."""
+    """Passes the extra keywords of `parallel_config` to the Executor, and uses `n_jobs` as `max_workers`."""
 
     default_n_jobs = -1
     supports_retrieve_callback = True

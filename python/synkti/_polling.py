@@ -31,5 +31,5 @@ class Outage:
             return False
         if self.since is None:
             self.since = time.monotonic()
-            say(f"{error}\nTrying again for {_PATIENCE_S // 60} minutes.")
+            say(f"{error}\nRetrying for up to {_PATIENCE_S // 60} minutes.")
         return time.monotonic() - self.since < _PATIENCE_S

@@ -15,17 +15,20 @@ _MAX_BYTES = 8 << 20
 
 
 def report(value: Any = None, /, **fields: Any) -> None:
-    """Sets the task's result to a JSON value, or to an object with these fields. The last call counts.
+    """Sets the result of the current task, as in `synkti.report(loss=0.12)`.
 
-    Outside a task, it only checks the value.
+    Pass either one JSON-serializable value or keyword arguments, which become a dict. NumPy and PyTorch values are
+    converted automatically. The result can be up to 8 MiB, and appears in `Task.result` and `synkti tasks list`.
+
+    Calling `report` again replaces the result. Outside a task, the value is checked but not stored.
     """
     if fields and value is not None:
-        raise TypeError("synkti.report takes either one value or keywords.")
+        raise TypeError("synkti.report takes either one value or keyword arguments, but not both.")
     text = json.dumps(fields or value, default=_plain)
     if len(text) > _MAX_BYTES:
-        raise ValueError("A result can have at most 8 MiB. Write larger data to a file.")
+        raise ValueError("The result exceeds the limit of 8 MiB. Write large data to a file instead.")
     if _is_in_batch():
-        raise RuntimeError("The calls of a batch share one task, so they cannot use synkti.report. Return the value.")
+        raise RuntimeError("Executor calls share a task, so they cannot use synkti.report. Return the value instead.")
     path = os.environ.get("SYNKTI_RESULT_FILE")
     if path:
         with _replacing(Path(path)) as file:
@@ -47,5 +50,5 @@ def _plain(value: Any) -> Any:
     if isinstance(value, os.PathLike):
         return os.fspath(value)
     raise TypeError(
-        f"A result must be JSON, which has no {type(value).__name__}. Use numbers, texts, lists, and dicts."
+        f"Cannot report a value of type {type(value).__name__} as JSON. Use numbers, strings, lists, and dicts."
     )

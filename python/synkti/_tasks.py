@@ -41,10 +41,17 @@ def submit(
     local: bool = False,
     **fields: Any,
 ) -> Task:
-    """Submits a command, such as `["python", "train.py"]`.
+    """Submits a program to the cluster, and returns its `Task` without waiting for it to run.
 
-    The keywords are the fields of a task in docs/task-reference.md, such as `cpus`, `time_limit`, or `continue_`. The
-    folder `workdir` is sent, and its packages are installed, as with `synkti run`.
+    Args:
+        command: The program and its arguments, such as `["python", "train.py"]`. No shell is involved.
+        workdir: The project directory to upload. Its dependencies are installed as they are for `synkti run`. By
+            default, the task starts in an empty directory.
+        cluster: The name of the cluster. Defaults to `SYNKTI_CLUSTER`, or to the only cluster in the Region.
+        endpoint: The URL of a running AWS emulator to use instead of AWS.
+        local: Use the cluster on this machine, which needs no AWS account.
+        **fields: Any task field from docs/task-reference.md in snake case, such as `cpus=4`, `time_limit="2h"`, or
+            `continue_="fit"`. The defaults are those of `synkti submit`, so set `output` if you want to keep files.
     """
     if callable(command):
         raise TypeError("synkti.submit takes a command. For a function, use synkti.Executor().submit.")
@@ -55,7 +62,7 @@ def submit(
         workdir = "."
     file = next((word for word in words if not os.path.isabs(word) and os.path.isfile(word)), None)
     if file is not None and workdir is None and "image" not in fields:
-        raise UsageError(f'Tasks start in an empty folder, without your {file}. To send this folder, add workdir="."')
+        raise UsageError(f'The task would start without {file}. To upload the current directory, add workdir="."')
     for name in ("after", "continue_"):
         fields[name] = _ids(fields.get(name))
     if isinstance(fields.get("checkpoint"), bool):
@@ -72,14 +79,20 @@ def _ids(value: Any) -> Any:
 
 
 def task(id: str, *, cluster: str | None = None, endpoint: str | None = None, local: bool = False) -> Task:
-    """Finds a task or an array, whoever has submitted it."""
+    """Returns the `Task` with this ID, no matter who submitted it. Raises `UsageError` if it does not exist.
+
+    `cluster`, `endpoint`, and `local` select the cluster, as they do for `submit`.
+    """
     found = Task(id, Target(cluster=cluster, endpoint=endpoint, local=local))
     found._states()
     return found
 
 
 class Task:
-    """A task or an array. Each property asks the cluster."""
+    """A single task, or an array of tasks such as a sweep. Get one from `synkti.submit` or `synkti.task`.
+
+    The `id` attribute holds its ID. The other properties fetch their current value from the cluster on every access.
+    """
 
     def __init__(self, id: str, target: Target) -> None:
         self.id = id
@@ -90,44 +103,55 @@ class Task:
 
     @property
     def state(self) -> State:
-        """An array is done when all its members are."""
+        """One of `"waiting"`, `"running"`, `"done"`, `"failed"`, or `"canceled"`.
+
+        An array is done only when all of its tasks are done.
+        """
         return min((one["state"] for one in self._states()), key=_PRECEDENCE.index)
 
     @property
     def members(self) -> list[Task]:
-        """The tasks of an array, in the order of their indexes. A single task has none."""
+        """The tasks of an array, ordered by index. For a single task, the list is empty."""
         return [Task(one["id"], self._target) for one in self._states() if one["array"] == self.id]
 
     @property
     def values(self) -> dict[str, str]:
-        """The variables that `each` has given to this member of a sweep."""
+        """The parameters of this task in a sweep, as a dict of strings such as `{"LR": "0.1"}`.
+
+        Booleans passed to `each` become `"True"` and `"False"`.
+        """
         return self._single("values")["values"]
 
     @property
     def exit_code(self) -> int | None:
+        """The exit code of the program's latest attempt, or `None` if it has none yet. Not available for arrays."""
         return self._single("exit_code")["exitCode"]
 
     @property
     def cost(self) -> float:
-        """The task's share of its nodes so far, in US dollars."""
+        """The task's share of the cost of its nodes so far, in US dollars."""
         return float(self._target.ask("cost", id=self.id))
 
     def wait(self, timeout: float | None = None) -> Task:
-        """Returns the task when it is done. An array first waits for all its members.
+        """Waits until the task is done, and returns the task. For an array, it waits until every task has ended.
 
-        Raises TaskFailed or TimeoutError. Neither a timeout nor Ctrl-C cancels the task.
+        Raises `TaskFailed` if a task did not succeed, or `TimeoutError` after `timeout` seconds. The task keeps running
+        after a timeout or Ctrl-C. If your network goes down, the wait keeps trying for ten minutes.
         """
         self._wait(timeout)
         return self
 
     def result(self, timeout: float | None = None) -> Any:
-        """Waits, and returns what the program gave to `synkti.report`, or None. For an array, this is a list."""
+        """Waits like `wait`, and returns the value that the program passed to `synkti.report`, or `None`.
+
+        For an array, it returns a list with one result per task.
+        """
         is_array = self._wait(timeout)[0]["array"] == self.id
         results = [None if text is None else json.loads(text) for text in self._target.ask("results", id=self.id)]
         return results if is_array else results[0]
 
     def log(self) -> str:
-        """Returns the output of the last execution so far. For an array, each line starts with the ID of its task."""
+        """Returns the log of the latest attempt so far. For an array, each line starts with a task ID."""
         logs: list[tuple[str, str]] = self._target.ask("logs", id=self.id)
         if len(logs) == 1:
             return logs[0][1]
@@ -136,9 +160,13 @@ class Task:
     def exec(
         self, command: str | Sequence[str | float | os.PathLike[str]], *, timeout: float = 600
     ) -> subprocess.CompletedProcess[str]:
-        """Runs a command inside the running task, like `synkti tasks exec`. A string is a line for a shell.
+        """Runs a command inside the running task, and returns a `subprocess.CompletedProcess` with text output.
 
-        Raises subprocess.TimeoutExpired, or SynktiError if the node refused or ended the command.
+        Raises `SynktiError` if the node rejects or stops the command.
+
+        Args:
+            command: A list of arguments, or a string to run in a shell.
+            timeout: How many seconds to wait before raising `subprocess.TimeoutExpired`. The maximum is 3600.
         """
         if not command:
             raise UsageError("The command is empty.")
@@ -162,16 +190,20 @@ class Task:
         follow: bool = False,
         force: bool = False,
     ) -> Path:
-        """Downloads the output, the last checkpoint, or the kept files, like `synkti tasks get`.
+        """Downloads the task's output into `folder`, like `synkti tasks get`, and returns that path.
 
-        `live` names a file or folder of the running task instead. With `follow`, the call keeps that copy current, and
-        returns when the task has ended.
+        Args:
+            checkpoint: Download the latest checkpoint instead.
+            kept: Download the files that were kept from a failed or canceled task instead.
+            live: Download this file or directory from the running task instead.
+            follow: Keep updating the `live` copy, and return only when the task ends.
+            force: Overwrite local files that have different contents.
         """
         if checkpoint + kept + (live is not None) > 1:
             raise UsageError("Use only one of checkpoint, kept, and live.")
         if live is not None or follow:
             if not (live and isinstance(live, (str, os.PathLike))):
-                raise UsageError('Name a path in the working directory of the task, such as live="runs".')
+                raise UsageError('Set live to a path in the working directory of the task, such as live="runs".')
             wanted = {"folder": os.path.abspath(folder), "path": live, "follows": follow, "force": force}
             self._target.ask("downloadLive", id=self.id, **wanted)
             return Path(folder)
@@ -180,7 +212,11 @@ class Task:
         return Path(folder)
 
     def cancel(self, *, keep_files: bool = False) -> bool:
-        """Returns False if the task had already ended. `keep_files` keeps its folders for `download(kept=True)`."""
+        """Cancels the task. Returns `False` if it had already ended.
+
+        Args:
+            keep_files: Keep its output and checkpoint directories, so that `download(kept=True)` can fetch them.
+        """
         return bool(self._target.ask("cancel", id=self.id, keepFiles=keep_files))
 
     def _states(self, waits: bool = False) -> list[TaskState]:
@@ -190,7 +226,7 @@ class Task:
     def _single(self, name: str) -> TaskState:
         first = self._states()[0]
         if first["array"] == self.id:
-            raise UsageError(f"{self.id} is an array. Each of its members has the property {name}.")
+            raise UsageError(f"{self.id} is an array. Read {name} from one of its tasks, as in members[0].{name}.")
         return first
 
     def _wait(self, timeout: float | None) -> list[TaskState]:
@@ -204,12 +240,12 @@ class Task:
             waited = time.monotonic() - started
             left = math.inf if timeout is None else timeout - waited
             if left <= 0:
-                raise TimeoutError(f"{self.id} has not ended within {timeout} s. It goes on.")
+                raise TimeoutError(f"{self.id} did not finish within {timeout} s. It has not been canceled.")
             # All threads wake at the same instants, so that one reading of the queue serves them.
             pause = 2.0 ** math.floor(math.log2(poll_seconds(waited)))
             time.sleep(min(left, pause - time.monotonic() % pause))
         failures = [one["failure"] for one in states if one["failure"]]
         if failures:
-            count = f"{len(failures)} of {len(states)} tasks of {self.id} are not done. " if len(states) > 1 else ""
+            count = f"{len(failures)} of {len(states)} tasks in {self.id} did not succeed. " if len(states) > 1 else ""
             raise TaskFailed(f"{count}{failures[0]}")
         return states

@@ -1,6 +1,7 @@
-"""Saves the state from which a task continues after an interruption.
+"""Save a task's progress so that it can resume after an interruption.
 
-Outside a task, nothing is stored, so that a trial on your machine never seeds the tasks that you submit afterwards.
+Outside a task, these functions store nothing. That way, a test run on your machine leaves no state behind for the tasks
+that you submit later.
 """
 
 from __future__ import annotations
@@ -38,9 +39,13 @@ _noted: set[str] = set()
 
 
 def load(default: Any = None, *, key: object = None) -> Any:
-    """Returns the value that the task saved last with this key, or `default` if there is none.
+    """Returns the value that this task last saved, or `default` if it has not saved one yet.
 
-    Each key has its own state. A key is a text, a number, a path, a date, or a tuple, list, or dict of those.
+    Only that value is restored, not your script's global variables.
+
+    Args:
+        key: Identifies one of several independent states, such as one per cross-validation fold. It can be a string,
+            number, path, or date, or a tuple, list, or dict of those.
     """
     directory, name = _directory(), _name(_STATE, key)
     path = directory / name if directory is not None and (directory / name).exists() else None
@@ -53,7 +58,11 @@ def load(default: Any = None, *, key: object = None) -> Any:
 
 
 def save(value: Any, *, key: object = None) -> None:
-    """Pickles the value as the task's state for this key. If that fails, the previous state stays."""
+    """Pickles `value` so that `load` returns it after an interruption. Pass the same `key` to both.
+
+    The save is atomic: if it fails, the previous value is kept. The node uploads the latest value periodically, and
+    when it receives an interruption notice.
+    """
     directory, name = _directory(), _name(_STATE, key)
     if directory is None:
         _warn_once(stacklevel=3)
@@ -66,7 +75,10 @@ def save(value: Any, *, key: object = None) -> None:
 
 
 def load_folder(*, key: object = None) -> Path | None:
-    """Returns the folder that `save_folder` completed last with this key, or None. The next one deletes it."""
+    """Returns the path of the last folder that `save_folder` completed with this `key`, or `None`.
+
+    The next `save_folder` with the same key deletes that folder.
+    """
     directory, name = _directory(), _name(_FOLDER, key)
     numbers = [] if directory is None else _numbers(directory, name)
     path = directory / f"{name}{max(numbers)}" if directory and numbers else None
@@ -77,7 +89,10 @@ def load_folder(*, key: object = None) -> Path | None:
 
 @contextlib.contextmanager
 def save_folder(*, key: object = None) -> Iterator[Path]:
-    """Yields an empty folder, which becomes the task's state for this key if the block ends without an exception."""
+    """A context manager that provides an empty folder to write checkpoint files into.
+
+    If the `with` block ends without an exception, the folder replaces the previous one with the same `key`.
+    """
     directory, name = _directory(), _name(_FOLDER, key)
     if directory is None:
         _warn_once(stacklevel=4)
@@ -119,8 +134,8 @@ def _spelled(key: Any) -> str:
     if hasattr(key, "tolist"):
         return _spelled(key.tolist())
     raise TypeError(
-        f"The key of a checkpoint cannot be a {type(key).__name__}, because it must be the same after an interruption. "
-        "Use a text, a number, or a tuple or dict of those."
+        f"A checkpoint key cannot be of type {type(key).__name__}, because it could change after an interruption. "
+        "Use a string, a number, or a tuple or dict of those."
     )
 
 
@@ -128,10 +143,10 @@ def _note_second_load(kind: str, found: Path | None, keyed_form: str) -> None:
     """A program may reload its own save on purpose, so this is neither an error nor a warning that could become one."""
     if kind in _loaded and kind not in _noted and (found is not None or kind in _saved):
         _noted.add(kind)
-        effect = "It has returned" if found else "In a task with checkpoints, that returns"
+        effect = "It returned" if found else "In a task with checkpoints, it would return"
         text = (
             f"synkti.checkpoint was loaded a second time without a key. {effect} the state that was saved last.\n"
-            f"If each round of a loop needs its own state, use {keyed_form}."
+            f"If each iteration of a loop needs its own state, use {keyed_form}."
         )
         print("synkti: " + text.replace("\n", "\n  "), file=sys.stderr, flush=True)
         if _forward_note is not None:
@@ -149,7 +164,7 @@ def _is_in_batch() -> bool:
 
 def _directory() -> Path | None:
     if _is_in_batch():
-        raise RuntimeError("The calls of a batch would share one checkpoint. Use synkti.Executor(checkpoint=True).")
+        raise RuntimeError("To give each call its own checkpoint, use synkti.Executor(checkpoint=True).")
     path = os.environ.get("SYNKTI_CHECKPOINT_DIR")
     return Path(path) if path and _is_in_task() else None
 

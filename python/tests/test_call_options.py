@@ -214,8 +214,12 @@ def test_named_work_compares_notebooks_updates_and_the_initializer(project, capl
             return list(executor.map(Path.read_text, [Path("input"), Path("read.ipynb")], chunksize=len(own)))
 
     assert attach() == attach(own="saved") == ["1", "1"]
-    assert "start of cells: own.ipynb." in caplog.text
-    for change, text in [("read", "Call 2 .* read.ipynb"), ("update", "content of input"), ("initargs", "initializer")]:
+    assert "own.ipynb changed after cells started." in caplog.text
+    for change, text in [
+        ("read", "Call 2 .* read.ipynb"),
+        ("update", "have changed: input"),
+        ("initargs", "initializer"),
+    ]:
         with pytest.raises(synkti.UsageError, match=text):
             attach(**{change: "2"})
 

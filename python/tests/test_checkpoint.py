@@ -83,7 +83,7 @@ def test_each_key_has_its_own_state(marker):
     for at, key in enumerate(keys):
         assert (checkpoint.load(key=key), os.listdir(checkpoint.load_folder(key=key))) == (at, [str(at)])
     assert (checkpoint.load(key=numpy.int64(0)), checkpoint.load(key={"depth": None, "lr": 0.1})) == (1, 10)
-    with pytest.raises(TypeError, match="cannot be a object"):
+    with pytest.raises(TypeError, match="cannot be of type object"):
         checkpoint.load(key=object())
 
 

@@ -60,7 +60,7 @@ def test_a_script_for_a_process_pool_works_or_hears_what_differs(start, project)
     """
     out, err = start(script).communicate()
     assert out == "([12586269025], 'main.py')\n", err
-    assert "other values of: config.RATE\n" in err
+    assert "differ there: config.RATE\n" in err
     assert start().communicate()[0] == out
 
 
@@ -99,7 +99,7 @@ def test_each_failure_stays_with_its_call(executor):
     assert (type(own), str(own), own.why) == (Refused, "a: b", "b") and "in fail" in str(own.__cause__)
     assert isinstance(odd, synkti.RemoteError) and str(odd).startswith("ValueError: <unlocked")
     assert isinstance(exited, synkti.CallFailed) and "exit code 0" in str(exited) and "memory" in str(killed)
-    assert "lacks the module tqdm" in "".join(traceback.format_exception(missing))
+    assert "tqdm is not installed" in "".join(traceback.format_exception(missing))
     assert isinstance(unsent, TypeError) and "checkpoint=True" in str(shared) and absent.filename == "absent"
     with pytest.raises(TypeError, match="cannot pickle"):
         executor.submit(print, threading.Lock())
@@ -195,12 +195,12 @@ def test_named_work_goes_on_and_only_the_same_calls_attach(start, run, project, 
     program = start(GATED, tmp_path, "3", WORK="study", PYTHONHASHSEED="1")
     until((tmp_path / "runs").exists)
     program.send_signal(signal.SIGINT)
-    assert "synkti tasks cancel study --local" in program.communicate()[1]
-    assert 'Call 1 of the work "study" differs' in start(None, tmp_path, "3", WORK="study", TAGS="ab").communicate()[1]
+    assert ":\n    synkti tasks cancel study --local\n" in program.communicate()[1]
+    assert 'Call 1 of "study" differs' in start(None, tmp_path, "3", WORK="study", TAGS="ab").communicate()[1]
     (tmp_path / "gate").touch()
     synkti.task("study", local=True).wait()
     (project / "scores.csv").touch()
-    assert "since its start: scores.csv" in start(None, tmp_path, "3", WORK="study").communicate()[1]
+    assert "since it started: scores.csv" in start(None, tmp_path, "3", WORK="study").communicate()[1]
     (project / ".synktiignore").write_text("scores.csv")
     run(None, tmp_path, "4", WORK="study", PYTHONHASHSEED="2")
     assert (tmp_path / "runs").read_text().split() == list("0123")

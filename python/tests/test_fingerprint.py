@@ -127,4 +127,4 @@ def test_any_changed_variable_of_a_module_is_named(monkeypatch, caplog):
     name_differences(
         json.dumps({"packages": {}, "modules": [], "own": ["cfg"], "variables": variables}), "/caller", set()
     )
-    assert "other values of: cfg.C, cfg.N, cfg.LONG, cfg.Options.depth\n" in caplog.text
+    assert "differ there: cfg.C, cfg.N, cfg.LONG, cfg.Options.depth\n" in caplog.text

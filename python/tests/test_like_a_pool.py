@@ -38,6 +38,6 @@ def test_programs_differ_only_as_expected(run, project, tmp_path):
 
 
 def test_the_manual_lists_exactly_these_differences():
-    manual = (Path(__file__).parents[2] / "docs/python.md").read_text()
+    manual = (Path(__file__).parents[2] / "docs/python-reference.md").read_text()
     section = manual.partition("### Differences from a process pool")[2].partition("\n#")[0]
     assert [line.split("|")[1].strip() for line in section.splitlines() if line.startswith("|")][2:] == [*DIFFERENCES]

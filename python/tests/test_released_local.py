@@ -111,7 +111,7 @@ def test_named_work_attaches_and_only_a_further_call_runs(earlier):
 
 def test_named_work_refuses_another_call(earlier):
     ended = subprocess.run([sys.executable, "calls.py", earlier.home, "other"], text=True, capture_output=True)
-    assert 'Call 9 of the work "study" differs' in ended.stderr
+    assert 'Call 9 of "study" differs' in ended.stderr
 
 
 def test_open_tasks_continue(earlier):

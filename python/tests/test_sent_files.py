@@ -62,13 +62,13 @@ def test_modules_name_files_too_and_other_changes_get_one_note(submit, caplog):
             Path(name).write_text(text)
         assert submit(sys.modules["outer"].read) == {"params.json": text.encode()}
     unnamed, fixed = caplog.messages
-    assert "Until a call names a changed file, calls get the earlier content of: other.txt\n" in unnamed
-    assert "Calls still get the earlier content of: large.bin\n" in fixed
+    assert "will not be uploaded again until a call mentions them: other.txt\n" in unnamed
+    assert "Calls still see the old version of: large.bin\n" in fixed
 
 
 def test_an_edited_module_is_sent_only_after_its_reload(submit, caplog):
     Path("inner.py").write_text("A = 1")
-    assert submit(sys.modules["outer"].read) == {} and "content of: inner.py\n" in caplog.text
+    assert submit(sys.modules["outer"].read) == {} and "old version of: inner.py\n" in caplog.text
     importlib.reload(sys.modules["inner"])
     assert submit(print) == {"inner.py": b"A = 1"}
 

@@ -141,14 +141,14 @@ class Caches:
             has_missed = cache.wrapper.cache_info().misses != count
             if cache.digest != digest or (has_missed and self._inputs(cache)[0] != digest):
                 # The next call gets the variables as they were, so the function has to change them again.
-                faults[cache] = "whose globals it changes"
+                faults[cache] = "the call changes its globals"
             elif has_missed and cache.wrapper.cache_info().currsize > MAX_ENTRIES:
-                faults[cache] = f"which has more than {MAX_ENTRIES} entries"
+                faults[cache] = f"it has more than {MAX_ENTRIES} entries"
             elif (has_missed or cache.size <= FEW_OBJECTS) and not self.examine(cache, has_missed):
-                faults[cache] = "to whose results it adds a global"
+                faults[cache] = "the call adds a global to its results"
         for cache, fault in faults.items():
             self._drop(cache)
-            self._script.note_filling(f"the cache of {cache.wrapper.__wrapped__.__name__}, {fault},")
+            self._script.note_filling(f"the cache of {cache.wrapper.__wrapped__.__name__} ({fault})")
         self.copies = {}
 
     def examine(self, cache: Cache, has_missed: bool) -> bool:

@@ -30,7 +30,7 @@ def chunks_of(iterables: Sequence[Iterable[Any]], size: int) -> Iterator[list[tu
         before = _pickled(generated)
         head = list(itertools.islice(items, 1))
         if _pickled(generated) != before:
-            say("map ignores chunksize, because the iterable changes an item after it has yielded it. Yield copies.")
+            say("Ignoring chunksize, because the iterable modifies items after yielding them. Yield copies instead.")
             size = 1
     items = itertools.chain(head, items)
     while chunk := list(itertools.islice(items, size)):

@@ -58,9 +58,9 @@ class EarlierWork:
         if old.checksums is not None:
             changed += {path for path, _ in old.checksums.items() ^ checksums.items() if path in sent}
         elif checksums:
-            say(f"The stored results of {self._name} come from the earlier content of: {', '.join(checksums)}")
+            say(f"The stored results of {self._name} were computed with older versions of: {', '.join(checksums)}")
         if changed:
-            self._refuse(position, f"in the content of {', '.join(sorted(set(changed)))}.\nUndo that change")
+            self._refuse(position, f"These files have changed: {', '.join(sorted(set(changed)))}.\nUndo that change")
 
     def check_call(self, position: int, call: Any, fingerprint: str, has_initializer: bool) -> None:
         """Raises UsageError for another call than the stored one, and then for all later ones."""
@@ -69,13 +69,13 @@ class EarlierWork:
         if (old := self._calls.pop(position, None)) is not None and old.fingerprint != fingerprint:
             if old.fingerprint.partition("/")[0] == fingerprint.partition("/")[0]:
                 say(
-                    f"A dict in the calls of {self._name} has another order than before. "
-                    "If their results depend on that order, use another name."
+                    f"A dict in the calls of {self._name} has its keys in a different order than before. "
+                    "If their results depend on that order, use a new name."
                 )
             else:
                 self._refuse(
                     position,
-                    "in an argument, in its function or initializer, or in a global variable that the function uses.\n"
+                    "An argument, the function, the initializer, or a global variable that they use has changed.\n"
                     "Make the same calls in the same order",
                 )
         if self._refusal is not None:
@@ -83,6 +83,6 @@ class EarlierWork:
 
     def _refuse(self, position: int, difference: str) -> None:
         self._refusal = self._refusal or (
-            f'Call {position + 1} of the work "{self._name}" differs from the one that was submitted before: '
-            f"{difference}, or use another name.\nTo cancel what still runs: {self._cancel_command}"
+            f'Call {position + 1} of "{self._name}" differs from the call that was originally submitted. '
+            f"{difference}, or use a new name.\nTo cancel the remaining calls:\n  {self._cancel_command}"
         )

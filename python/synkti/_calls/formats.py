@@ -76,7 +76,7 @@ def write_wave(path: Path, wave: Wave) -> None:
 def read_wave(path: Path) -> Wave:
     wave: Wave = json.loads(zlib.decompress(path.read_bytes()))
     if wave["format"] != FORMAT:
-        raise RuntimeError("A newer release of Synkti has submitted this work. Install that release.")
+        raise RuntimeError("These calls were submitted by a newer version of Synkti. Upgrade to attach to them.")
     return wave
 
 

@@ -95,8 +95,8 @@ class InitialObjects:
     def check_views(self, viewed: list[int], note: Callable[[str], None]) -> None:
         if any(id(self._numbered.get(number)) in self.changed for number in viewed):
             note(
-                "The initializer has changed an object, but views of it keep their values, such as a slice of an array or vars(object).\n"
-                "Make the views in the initializer or in the call."
+                "The initializer changed an object, but views of it (such as array slices) still have the old values.\n"
+                "Create the views inside the initializer or the call."
             )
 
     def _differing(self, states: _States) -> list[int]:

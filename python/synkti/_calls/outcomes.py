@@ -96,9 +96,9 @@ def _outcome(kind: int, seconds: float, body: bytes, classes: dict[str, type]) -
         try:
             return OutcomeUnpickler(body, classes).load() if classes else pickle.loads(body), None
         except Exception as error:
-            return None, with_note(error, "The call has returned, but its result cannot be loaded here.")
+            return None, with_note(error, "The call succeeded, but its result cannot be unpickled on this machine.")
     if kind == Kind.TIMED_OUT:
-        return None, TimeoutError(f"The call was ended at its time limit of {seconds:g} s.")
+        return None, TimeoutError(f"The call exceeded its time limit of {seconds:g} s.")
     return None, _exception(body, classes) if kind == Kind.RAISED else CallFailed(body.decode())
 
 

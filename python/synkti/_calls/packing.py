@@ -81,9 +81,7 @@ class Packer:
                 pickler = dump(related)
             if pickler.has_memmap:
                 # Programs for joblib collect their results in such an array, and would get none.
-                say(
-                    "A call gets a read-only copy of a memmap, because the file is on this machine. Return the results."
-                )
+                say("Calls receive a read-only copy of a memmap. Return your results instead of writing to it.")
             return Packed(self._segments, pickler.classes, related, self._names)
 
     def add_files(self, files: dict[str, bytes]) -> list[Segment]:

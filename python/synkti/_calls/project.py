@@ -64,8 +64,8 @@ def name_differences(body: bytes, project: str, compared: set[str]) -> None:
     compared.update(name for name, (_, is_slow) in [*settings.items(), *own.items()] if is_slow)
     if changed := [name for name, (forms, _) in own.items() if not set(forms) & set(settings[name][0])]:
         say(
-            f"A node imports your modules anew, so calls see other values of: {', '.join(changed[:5])}\n"
-            "If a call needs what this program has assigned, pass it as an argument."
+            f"Nodes import your modules from scratch, so these variables differ there: {', '.join(changed[:5])}\n"
+            "If a call needs a value that you set at run time, pass it as an argument."
         )
     # Each Python with setuptools imports a private module of it.
     imported = {name for name in found["modules"] if not name.startswith("_")}
@@ -74,5 +74,5 @@ def name_differences(body: bytes, project: str, compared: set[str]) -> None:
         if ours not in (None, theirs.partition("+")[0]) and _modules(package) & imported:
             name = package.replace("_", "-")
             say(
-                f"Calls use {name} {theirs} on the node, but this program has {ours}.\nTo get the same results, require {name}=={ours}."
+                f"Calls use {name} {theirs} on the node, but this program has {ours}.\nTo use the same version, add {name}=={ours} to your requirements."
             )

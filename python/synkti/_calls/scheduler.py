@@ -133,7 +133,7 @@ class Scheduler(threading.Thread):
             if phase > Phase.OPEN and not (self._sent or self._waiting):
                 return
             if self._bridge.has_ended:
-                raise SynktiError("The Node.js process of Synkti has ended.")
+                raise SynktiError("Synkti's Node.js process exited unexpectedly.")
             refusal = None
             with outage:
                 try:
@@ -294,7 +294,7 @@ class Scheduler(threading.Thread):
                 call = self._sent.get(record.position)
                 show_warning(record.body(), list(warnings.filters) if call is None else call.filters)
             elif record.kind == Kind.BROKEN and not batch.had_ended:
-                raise BrokenProcessPool(f"The initializer has failed. {with_source(record.body().decode())}")
+                raise BrokenProcessPool(f"The initializer failed. {with_source(record.body().decode())}")
             elif record.kind == Kind.NOTE:
                 say(record.body().decode())
         if batch.seconds or least_seconds:
@@ -321,7 +321,7 @@ class Scheduler(threading.Thread):
             with contextlib.suppress(SynktiError):
                 if task.state == "running":
                     self._may_claim = not isinstance(error, UsageError)
-                    say(f"Calls of {self.work.id} wait behind a slow one, and cannot be moved. {error}")
+                    say(f"Calls of {self.work.id} are queued behind a slow call and cannot be moved. {error}")
 
     def _take(self, batch: Batch, positions: set[int]) -> list[Call]:
         """Takes calls away from their batch."""
@@ -345,7 +345,7 @@ class Scheduler(threading.Thread):
                 call.max_batch = math.ceil(len(calls) / 8)
             self._requeue(calls)
         else:
-            text = (state and state["failure"]) or f"{self.work.id}-{batch.index} has left no outcome for the call."
+            text = (state and state["failure"]) or f"{self.work.id}-{batch.index} ended without the call's result."
             for call in calls:
                 call.future.set_exception(CallFailed(text))
             if calls and state is not None and state["state"] == "canceled":
@@ -383,9 +383,9 @@ class Scheduler(threading.Thread):
             elif work.is_named and self.breakage is None and (refusal := self._submit()):
                 raise refusal
             if work.is_named and (self._sent or None in self._unclaimed.values()):
-                say(f"{work.id} goes on. Run the program again to attach to it.\nTo cancel it: {work.cancel_command}")
+                say(f"{work.id} is still running. Rerun your program to attach, or cancel it:\n  {work.cancel_command}")
         except SynktiError as error:
-            say(f"{error}\nTasks may still run. To cancel them: {work.cancel_command}")
+            say(f"{error}\nSome tasks may still be running. To cancel them:\n  {work.cancel_command}")
         finally:
             self._drop_waiting()
             while self._sent:

@@ -96,7 +96,7 @@ class Script:
         for owner, name in loader.variables.values() if disputed else ():
             if disputed.keys() & reach(members(owner).get(name)).keys():
                 self._note(
-                    f"Both the initializer and your program have changed {name}, and calls get the initializer's version.\n"
+                    f"Both the initializer and your program have changed {name}. Calls will see the initializer's version.\n"
                     "To send your change, pass it as an argument."
                 )
         self._link(earlier, loader, [])
@@ -201,8 +201,8 @@ class Script:
         self._fillings[what] += 1
         if self._fillings[what] == 2:
             self._note(
-                f"Each call fills {what} again, because it gets the script's variables as they were at submit.\n"
-                "To load something once for each process, use an initializer, or return it from a function with functools.cache."
+                f"Every call has to rebuild {what}, because calls start with a fresh copy of your script's variables.\n"
+                "To load something once per process, use an initializer or a function decorated with functools.cache."
             )
 
     def digest(self, value: Any, with_code: bool = True) -> bytes | None:

@@ -225,10 +225,10 @@ class SentFiles:
         for can_update, paths in groups.items():
             listed = ", ".join(paths[:20]) + (f", and {len(paths) - 20} more" if len(paths) > 20 else "")
             say(
-                f"Until a call names a changed file, calls get the earlier content of: {listed}\n"
-                "If a call computes such a name, pass it as an argument. If none reads the file, add it to .synktiignore."
+                f"These files changed, but will not be uploaded again until a call mentions them: {listed}\n"
+                "If a call needs one, pass its path as an argument. Otherwise, add it to .synktiignore."
                 if can_update
-                else f"Calls still get the earlier content of: {listed}\n"
+                else f"Calls still see the old version of: {listed}\n"
                 "If they need the change, reload the module or open a new Executor. Otherwise, add the file to .synktiignore."
             )
         for file in files:

@@ -106,7 +106,7 @@ class BatchRun:
             self._close_offer()
         self._end_worker()
         if len(before) < MAX_WATCHED_FILES and set(project_files()) - before:
-            text = "Calls write files into their folder, which is deleted on the node. Return what you need of them."
+            text = "Files that calls write are not downloaded. Return their contents, or upload them to S3."
             self._outcomes.add(record_bytes(Kind.NOTE, body=text.encode()))
         self._outcomes.save(marks=False)
 
@@ -249,10 +249,10 @@ class BatchRun:
 
 def death_text(code: int) -> str:
     if code >= 0:
-        return f"The call ended its process with exit code {code}."
+        return f"The call's process ended with exit code {code}."
     name = next((one.name for one in signal.Signals if one == -code), str(-code))
-    advice = " That usually means that memory ran out. Raise the option memory." if name == "SIGKILL" else ""
-    return f"The process of the call was ended by the signal {name}.{advice}"
+    advice = " It probably ran out of memory. Increase the Executor's memory option." if name == "SIGKILL" else ""
+    return f"The call's process was killed by {name}.{advice}"
 
 
 def project_files() -> Iterator[str]:
@@ -280,8 +280,8 @@ def main() -> None:
     own = f"{sys.version_info.major}.{sys.version_info.minor}"
     if own != wave["python"]:
         sys.exit(
-            f"The calls come from Python {wave['python']}, but the task has Python {own}. Use the same version: "
-            f"with `synkti up --python {wave['python']}`, with `python` in Workload.tasks, or in environment.yml."
+            f"The calls come from Python {wave['python']}, but the task has Python {own}. The versions must match. "
+            'Set the version in environment.yml, in Workload.tasks, or with the --python flag of "synkti up".'
         )
     packs = {int(path.stem): path for path in files if path.suffix == PACK}
     if wave["updates"]:

@@ -121,7 +121,7 @@ class Worker:
             for name, state in random_states().items()
         ):
             self._note(
-                "Each call gets new random seeds, so a seed of the initializer does not last. Set it in the call."
+                "Every call is reseeded, so the initializer's seed has no effect on it. Set the seed in the call."
             )
         return True
 
@@ -138,7 +138,7 @@ class Worker:
         try:
             call = self._load(segments)
         except BaseException as error:
-            return Kind.RAISED, exception_bytes(error, {}, "The call cannot be loaded on the node.")
+            return Kind.RAISED, exception_bytes(error, {}, "The call cannot be unpickled on the node.")
         self._link.status[FILLS_CACHE] = float(bool(self._script.caches.used))
         self._link.status[CALL_START] = time.monotonic()
         with self._script.watching(call):
@@ -158,7 +158,7 @@ class Worker:
         self._has_run_chunk |= is_watched
         if self._script.digest(shared) != before:
             self._note(
-                "The items of a chunk share one copy of their function, globals, and common arguments, and have changed it.\n"
+                "An item modified the function, globals, or arguments that it shares with the rest of its chunk.\n"
                 "If each item needs its own copy, use chunksize=1."
             )
 
@@ -194,7 +194,7 @@ class Worker:
         }
         self._tell(Kind.WARNING, json.dumps(found))
         if len(self._warnings) == MAX_WARNINGS:
-            self._note(f"A task has had {MAX_WARNINGS} different warnings. The further ones are only in its log.")
+            self._note(f"A task issued {MAX_WARNINGS} different warnings. See its log for any others.")
 
     def _note(self, text: str) -> None:
         self._tell(Kind.NOTE, text)
@@ -236,7 +236,7 @@ def run(
     try:
         reseed()
         value = function(*args, **kwargs)
-        advice = f"The call has returned a {type(value).__name__}, which cannot be pickled."
+        advice = f"The call returned a value of type {type(value).__name__}, which cannot be pickled."
         return Kind.RETURNED, dumps(value, tokens)
     except BaseException as error:
         return Kind.RAISED, exception_bytes(error, tokens, advice)
@@ -288,8 +288,8 @@ def advice_for(error: BaseException, otherwise: str) -> str:
     if not isinstance(error, ModuleNotFoundError):
         return otherwise
     return (
-        f"The node lacks the module {error.name}. Add its package to the project's requirements or to packages=[...]. "
-        "A module of your own must be in the project's folder when the Executor opens, and not be ignored."
+        f"{error.name} is not installed on the node. Add its package to your requirements or to packages=[...]. "
+        "If it is your own module, put it in the project before creating the Executor, and do not ignore it."
     )
 
 

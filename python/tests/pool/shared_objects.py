@@ -207,6 +207,6 @@ if __name__ == "__main__":
         for one in (multiprocessing.Value("i"), multiprocessing.Lock(), multiprocessing.Queue())
     ]
     results["`mp_context` or `max_tasks_per_child` is given"] = [
-        is_accepted("Unlike a process pool", **{name: None}) for name in ("mp_context", "max_tasks_per_child")
+        is_accepted("does not support", **{name: None}) for name in ("mp_context", "max_tasks_per_child")
     ]
     print(json.dumps({name: repr(one) for name, one in results.items()}))

@@ -144,7 +144,7 @@ export const EXECUTOR_METHODS = {
     const { template, submission } = work;
     if (Math.max(...indexes) > BOUNDS.arrayIndex) {
       throw new UserError(
-        `An Executor has at most ${BOUNDS.arrayIndex + 1} tasks. Open another one for further calls.`,
+        `This Executor has reached its limit of ${BOUNDS.arrayIndex + 1} tasks. Create a new one to submit more calls.`,
       );
     }
     const urls = await inParallel(paths, (path) => upload(context, work, path), { atOnce: 4 });

@@ -90,7 +90,7 @@ export const TASK_METHODS = {
     const { tasks, nowMs } = await find(context, id);
     const attempts = tasks.flatMap(({ lease }) => lease?.attempts ?? []);
     const { usd, without } = await costOf(context.session, attempts, nowMs);
-    if (without !== null) context.note(`The cost of ${id} leaves out these executions: ${without}.`);
+    if (without !== null) context.note(`The cost of ${id} does not include these executions: ${without}.`);
     return usd;
   },
 
@@ -107,7 +107,7 @@ export const TASK_METHODS = {
     if (hiddenNote !== null) context.note(hiddenNote);
     if (missing.length === 0) return;
     throw new Error(
-      `The folder lacks the ${wanted.what} of ${several(missing.map((one) => one.id))}. ${missing[0]?.why}`,
+      `Could not download the ${wanted.what} of ${several(missing.map((one) => one.id))}. ${missing[0]?.why}`,
     );
   },
 
@@ -119,7 +119,7 @@ export const TASK_METHODS = {
     const { conflicts } = await getLiveFiles(await inspect(context), id, options);
     if (conflicts.size === 0) return;
     throw new UserError(
-      `${wanted.folder} has other versions of ${several([...conflicts])}. Use force=True, or another folder.`,
+      `${wanted.folder} already contains different versions of ${several([...conflicts])}. Pass force=True to overwrite them, or choose another folder.`,
     );
   },
 
@@ -141,7 +141,10 @@ export const TASK_METHODS = {
   ): Promise<boolean> {
     const { ends } = await cancelNamed(await queue(), [id], { ignoreUnknown: true, keepFiles });
     const refused = ends.filter(({ end }) => end.type === 'refused').map(({ task }) => task.id);
-    if (refused.length > 0) throw new Error(`Not canceled, because the node cannot keep files: ${several(refused)}.`);
+    if (refused.length > 0)
+      throw new Error(
+        `These tasks were not canceled, because their node cannot keep their files: ${several(refused)}.`,
+      );
     return ends.some(({ end }) => end.type === 'canceled');
   },
 };
@@ -206,11 +209,11 @@ export async function put({ session, cluster, signal, note }: Context, submissio
   if (end.type === 'put') return accepted;
   if (end.duplicates.length > 0) {
     throw new UserError(
-      `Another program submitted the same IDs at the same time (${several(end.duplicates)}). Use other IDs.`,
+      `Another program submitted the same IDs at the same time (${several(end.duplicates)}). Choose different IDs.`,
     );
   }
   const error = end.why === 'failed' ? session.explain(end.error) : new Error('Canceled.');
   const left = [...end.standing, ...end.unsure];
-  if (left.length > 0) error.message += ` ${several(left)} may be in the queue. To check, run: synkti tasks`;
+  if (left.length > 0) error.message += `\n${several(left)} may have been submitted. To check, run:\n  synkti tasks`;
   throw error;
 }

@@ -51,7 +51,7 @@ export async function readEarlierWork(
   const read = async (key: string): Promise<Buffer> => {
     const chunks: Uint8Array[] = [];
     if (await store.copy(key, async (chunk) => void chunks.push(chunk))) return Buffer.concat(chunks);
-    throw new UserError(`The files of the work "${id}" have expired. Use another name.`);
+    throw new UserError(`Cannot attach to "${id}", because its stored files have expired. Use a new name.`);
   };
   const members = await findMembers();
   const specs = await inParallel(members, (task) => specOf(store, task));
@@ -60,11 +60,11 @@ export async function readEarlierWork(
   if (first === null || specs.includes(null)) {
     // A node has archived a task since the reading. The next one finds its record.
     if (attemptsLeft > 0) return readEarlierWork(store, findMembers, work, attemptsLeft - 1);
-    throw new Error(`Cannot read all tasks of "${id}". To see them: synkti tasks list ${id}`);
+    throw new Error(`Cannot read all tasks of "${id}". To list them:\n  synkti tasks list ${id}`);
   }
   const listings = specs.map((spec) => localDataOf(spec?.data.find(isWave) ?? '')?.listing ?? '');
   if (listings.includes(''))
-    throw new UserError(`A task that no Executor has submitted has the ID "${id}". Use another name.`);
+    throw new UserError(`The name "${id}" is taken by a task that does not belong to an Executor. Use a new name.`);
   // Each program that added calls can have had other notebooks.
   const changed = new Map<string | undefined, string[]>();
   for (const spec of specs as TaskSpec[]) {
@@ -74,9 +74,9 @@ export async function readEarlierWork(
   const files = changed.get(first.workdir?.sha256)?.filter((path) => !isNotebook(path)) ?? [];
   const changes = [...changedOptions(first, work.template), ...files];
   if (changes.length > 0) {
-    const ignore = files.length === 0 ? '' : ' If no call reads a file, add it to .synktiignore.';
+    const ignore = files.length === 0 ? '' : ' If your calls do not need a file, add it to .synktiignore.';
     throw new UserError(
-      `Cannot attach to the work "${id}", because this has changed since its start: ${several(changes)}.\nUndo that, or use another name.${ignore}\nTo cancel what still runs: synkti tasks cancel ${id}`,
+      `Cannot attach to "${id}", because the following changed since it started: ${several(changes)}.\nUndo the change, or use a new name.${ignore}\nTo cancel the remaining calls:\n  synkti tasks cancel ${id}`,
     );
   }
   await inParallel([...new Set(listings)], async (digest) => {

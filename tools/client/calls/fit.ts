@@ -34,16 +34,19 @@ export async function refuseOtherPython(cluster: Cluster, { work }: TaskSpec, py
   // Without the option, the nodes of a rehearsal have the Python of this machine.
   if (origin.python === python || (origin.python === null && cluster.session.endpoint !== null)) return;
   const theirs = origin.python === null ? 'the Python of its AMI (3.9 by default)' : `Python ${origin.python}`;
+  const up = origin.upCommand({ python });
   const change =
-    origin.upCommand({ python }) ?? `Workload.tasks({ python: '${python}' }) in its app, and then: npx cdk deploy`;
+    up === null ? `set Workload.tasks({ python: '${python}' }) in its CDK app and deploy it.` : `run:\n  ${up}`;
   const lines = [
-    `This program runs on Python ${python}, but cluster "${cluster.name}" has ${theirs}. A function runs only on the version that sent it.`,
+    `This program runs on Python ${python}, but cluster "${cluster.name}" has ${theirs}. The versions must match, because functions are sent as bytecode.`,
     ...(NODE_PYTHONS.includes(python)
-      ? [`To change the cluster: ${change}`]
-      : [`Nodes can have ${NODE_PYTHONS.join(', ')}.`]),
+      ? [`To change the cluster's version, ${change}`]
+      : [`Nodes support Python ${NODE_PYTHONS.join(', ')}.`]),
     ...(origin.python === null
       ? []
-      : [`Or run this program in a new environment: python${origin.python} -m venv .venv-${origin.python}`]),
+      : [
+          `To match the cluster, run this program in a new virtual environment:\n  python${origin.python} -m venv .venv-${origin.python}`,
+        ]),
   ];
   throw new UserError(lines.join('\n'));
 }
