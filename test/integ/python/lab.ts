@@ -1,8 +1,8 @@
-/** An emulated cluster with one node, which programs use with only the rights of `grantSubmit`. */
+/** An emulated cluster with one node, which programs use with only the rights of `grantSubmit`. It has the manual's buckets. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { AssumeRoleCommand, STSClient } from '@aws-sdk/client-sts';
-import { App, aws_ec2 as ec2, aws_iam as iam, Stack } from 'aws-cdk-lib';
+import { App, aws_ec2 as ec2, aws_iam as iam, Stack, aws_s3 as s3 } from 'aws-cdk-lib';
 import { SynktiCluster, Workload } from '../../../lib/index.js';
 import { deploy, type EmulatorEvent, startEmulator } from '../../../tools/emulator/index.js';
 import { NODE_MACHINE, planFromUserData } from '../../../tools/rehearsal/node/boot.js';
@@ -20,11 +20,14 @@ export async function startLab(folder: string, instanceType: string, pace: numbe
   const stack = new Stack(app, 'Lab', { env: { account, region } });
   const network = { vpcId: 'vpc-00000000000000001', availabilityZones: ZONES, privateSubnetIds: ZONES.map(subnetOf) };
   const python = /3\.\d+/.exec(String(execFileSync('python3', ['--version'])))?.[0] ?? '';
+  const taskRole = new iam.Role(stack, 'Tasks', { assumedBy: new iam.ServicePrincipal('ec2.amazonaws.com') });
+  new s3.Bucket(stack, 'Data', { bucketName: 'my-data' }).grantRead(taskRole);
+  new s3.Bucket(stack, 'Results', { bucketName: 'my-results' }).grantReadWrite(taskRole);
   new SynktiCluster(stack, 'Cluster', {
     vpc: ec2.Vpc.fromVpcAttributes(stack, 'Vpc', network),
     clusterName: 'lab',
     capacity: { desired: 1, instanceTypes: [new ec2.InstanceType(instanceType)] },
-    workload: Workload.tasks({ python, maxTasksPerNode: 8, chunkedCheckpoints: true }),
+    workload: Workload.tasks({ python, role: taskRole, maxTasksPerNode: 8, chunkedCheckpoints: true }),
   }).grantSubmit(
     new iam.Role(stack, 'Submitter', { roleName: 'submitter', assumedBy: new iam.AccountRootPrincipal() }),
   );
