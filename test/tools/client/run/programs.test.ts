@@ -137,6 +137,6 @@ it('does not ask for a variable that the cluster gives to every task', async ({ 
   for (const name of ['SHARED_TOKEN', 'OWN_TOKEN']) vi.stubEnv(name, '1');
   const room = { memoryMiB: null, gpuMemoryMiB: 0, gpus: null, source: '', variables: ['SHARED_TOKEN'] };
   const folder = folderWith({ 'a.sh': 'echo $SHARED_TOKEN $OWN_TOKEN' });
-  const { notes } = await planRun({ folder, command: ['sh', 'a.sh'], fields: {} }, room);
-  expect(notes.join().match(/\w+_TOKEN/g)).toEqual(['OWN_TOKEN']);
+  const { submission } = await planRun({ folder, command: ['sh', 'a.sh'], fields: {} }, room);
+  expect([...submission.notes].join().match(/\w+_TOKEN/g)).toEqual(['OWN_TOKEN']);
 });
