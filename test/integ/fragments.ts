@@ -15,7 +15,7 @@ import {
 
 declare const app: cdk.App, stack: Stack, vpc: ec2.Vpc, cluster: SynktiCluster, workload: Workload, image: string;
 declare const role: iam.IRole, queue: sqs.IQueue, database: cdk.aws_rds.DatabaseInstance;
-declare const certificate: acm.ICertificate;
+declare const certificate: acm.ICertificate, zone: route53.IHostedZone;
 type Options = Partial<synkti.SynktiClusterProps> | Partial<synkti.ContainerOptions> | Partial<synkti.ProcessOptions> | Partial<synkti.VllmOptions>;
 `;
 
