@@ -31,7 +31,7 @@ export function refuseUsed(tasks: readonly TaskSpec[], known: readonly TaskView[
   if (first === undefined) return;
   const others = taken.length === 1 ? '' : ` (and ${taken.length - 1} more with IDs in use)`;
   const what = isFinal(first.state)
-    ? `already ended (${first.state}). Use another ID, or run the task again with: synkti tasks retry ${first.id}${first.state === 'done' ? ' --from-start' : ''} --cluster ${cluster}`
+    ? `already ended (${first.state}). Use another ID, or run the task again with:\n  synkti tasks retry ${first.id}${first.state === 'done' ? ' --from-start' : ''} --cluster ${cluster}`
     : `is already ${first.state}. Use another ID, or cancel the existing task first.`;
   throw new UserError(`Task "${first.id}"${others} ${what}`);
 }
@@ -63,7 +63,7 @@ export function missingMembers(
       const missing = indexes.filter((index) => !ids.has(memberId(id, index)));
       if (missing.length > 0) return [id, missing];
       throw new UserError(
-        `All tasks of the array "${id}" exist. Use another ID, or run the failed ones again: synkti tasks retry ${id} --cluster ${cluster}`,
+        `All tasks of the array "${id}" exist. Use another ID, or run the failed ones again:\n  synkti tasks retry ${id} --cluster ${cluster}`,
       );
     }),
   );

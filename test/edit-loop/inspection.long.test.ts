@@ -18,7 +18,7 @@ it('a user looks into a member of an array', async () => {
   lab.startNode();
   await lab.settle(({ state }) => state === 'running');
   expect((await lab.synkti('tasks', 'exec', 'a', '--', 'true')).said).toContain(
-    'is an array. Name one of its tasks, such as a-0',
+    'is an array. Specify one of its tasks, such as a-0',
   );
   await expect
     .poll(() => exec('--', 'cat out/a; echo e >&2; exit 9'))
@@ -40,7 +40,7 @@ it('a user looks into a member of an array', async () => {
   const get = (id: string) => lab.synkti('tasks', 'get', id, 'both', '--live', 'out/a');
   expect(await get('a-0')).toMatchObject({
     out: 'Copied out/a of a-0 into both: 1 file, 2 B; 2 B transferred.\n',
-    err: 'Copying out/a into the new folder both.\nA submission sends both only if you name it in --data or --workdir.\n',
+    err: 'Copying out/a into the new folder both.\nNew tasks will not receive both unless you pass it to --data or --workdir.\n',
   });
   expect(await get('a-1')).toMatchObject({
     code: 2,
@@ -81,7 +81,7 @@ it('each mistake names the way', async () => {
     'ssh a --local': 'synkti tasks exec a --local -- COMMAND',
     'ssh a --cluster b': 'synkti tasks exec a --cluster b -- COMMAND',
     'tasks exec a ls': 'after --',
-    'tasks exec a b -- ls': 'Name one task',
+    'tasks exec a b -- ls': 'Specify one task',
     'tasks exec a --': 'after --',
     'tasks exec a -- bash': 'no terminal',
     'tasks exec a --timeout 2h -- ls': '--timeout',

@@ -121,7 +121,7 @@ it('never advises a part of a sweep in place of the whole', async () => {
   await submit('--id p --each X=good,bad');
   await run('submit --id sum --data task:p -- true');
   const part = await submit('--id p-v2 --continue p --each X=bad');
-  expect(part.said).toContain('A successor of p-v2 would not get p-0.');
+  expect(part.said).toContain('A task that depends on p-v2 would not get p-0.');
   const shown = await run('tasks show p');
   expect(shown.said).toContain('p-v2 has already continued p, but without p-0.');
   expect((await submit('--id p --each X=bad --env A=1')).said).toContain('--continue p-v2');

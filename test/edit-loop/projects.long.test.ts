@@ -243,7 +243,7 @@ describe('--git', () => {
     );
     expect([code, said]).toEqual([
       0,
-      expect.stringMatching(/committed version of conf,.*no contents for \.env, gone, own,/),
+      expect.stringMatching(/committed version of conf,.*omits the contents of \.env, gone, own,/),
     ]);
     expect(out).toMatch(/public.*url = https:\/\/example.com\/a.git/s);
     expect(out).not.toContain('hush');

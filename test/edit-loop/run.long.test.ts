@@ -119,8 +119,8 @@ it('leads a task of submit from a missing module to --setup', async () => {
     'a.py': `#!/bin/sh\necho "ModuleNotFoundError: No module named 'six'"; exit 1`,
   });
   const { said } = await lab.synkti(...'submit --id a --workdir job --retries 0 --wait -- ./a.py'.split(' '));
-  expect(said).toMatch(/nothing installs the packages of requirements.txt. Add --setup.*lacks the module six/);
-  expect((await lab.synkti('tasks', 'show', 'a')).said).toMatch(/lacks the module six.*--setup/);
+  expect(said).toMatch(/nothing installs the packages of requirements.txt. Add --setup.*cannot find the module six/);
+  expect((await lab.synkti('tasks', 'show', 'a')).said).toMatch(/cannot find the module six.*--setup/);
 });
 
 it('gets the files beside an empty output without a flag only for a task of run', async () => {

@@ -144,7 +144,7 @@ it('refuses an image of suspend', async () => {
   await lab.bucket.archive(spec, leaseOf(spec, 'failed', { checkpoint: checkpointOf(spec) }));
   const { code, said, advice } = await lab.synkti('submit', '--continue', 'old', '--', 'true');
   expect([code, advice.map(([verb]) => verb)]).toEqual([2, ['tasks', 'submit']]);
-  expect(said).toContain('"old" has saved an image of "suspend".');
+  expect(said).toContain('"old" was saved with "suspend".');
 });
 
 describe('with a checkpoint folder', () => {
@@ -234,7 +234,7 @@ describe('with a checkpoint folder', () => {
     );
     expect((await submit('x', 'ckpt', '--continue', 'olf')).said).toContain('has no task "olf"');
     expect((await submit('x', 'ckpt', '--continue', 'old', '--array', '0-1')).said).toContain('"old" is a single task');
-    expect((await submit('x', 'ckpt', '--from-start')).said).toContain('requires "continue"');
+    expect((await submit('x', 'ckpt', '--from-start')).said).toContain('requires --continue');
 
     await lab.stopNode();
     await submit('open', 'ckpt');

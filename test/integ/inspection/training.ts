@@ -99,7 +99,7 @@ async function followCurve({ run, start, interrupt }: Account): Promise<void> {
   await grows();
   await start('synkti tasks exec fit -- touch enough').ended;
   const [copied, logged] = [await copy.ended, await log.ended];
-  check(copied.code === 0 && !copied.output.includes('may lack'), 'the copy ends with the task', copied.output);
+  check(copied.code === 0 && !copied.output.includes('may be missing'), 'the copy ends with the task', copied.output);
   const steps = [...logged.output.matchAll(/^step (\d+)/gm)].map(([, step]) => Number(step));
   check(!logged.output.includes('behind'), 'the log needs no access to the node', logged.output);
   check(

@@ -60,7 +60,7 @@ async function runThroughInterruption(user: User): Promise<void> {
   try {
     await run.shows(/^saved$/m);
     shows(user, 'synkti up --python 3.14 --yes', /while tasks are open/, 'Python stays while a task runs', 2);
-    shows(user, 'synkti down', /1 open task, .*[\s\S]*--yes/, 'down names the open task, and asks', 2);
+    shows(user, 'synkti down', /1 waiting or running task, .*[\s\S]*--yes/, 'down names the open task, and asks', 2);
     // The drill also judges times, which a busy machine misses.
     const drill = `synkti drill --cluster default --role arn:aws:iam::${ACCOUNT_ID}:role/fis --force --yes`;
     user.shell(drill, { codes: [0, 1] });
@@ -93,7 +93,7 @@ async function upRunDown(user: User): Promise<void> {
   const init = 'cd ../other && synkti init tasks --from default && tar -tf synkti-*.tgz';
   shows(user, init, /app\.ts[\s\S]*dist\/lib\/index\.js/, 'the wheel can write the app, with a copy of the construct');
 
-  const named = new RegExp(`${ACCOUNT_ID}, Region us-east-1[\\s\\S]*no open tasks[\\s\\S]*Deleted`);
+  const named = new RegExp(`${ACCOUNT_ID}, Region us-east-1[\\s\\S]*no waiting or running tasks[\\s\\S]*Deleted`);
   const deleted = shows(user, 'synkti down --yes', named, 'down names the account, and deletes the cluster');
   const [list, , , get, remove] = deleted.match(/(synkti tasks|aws s3) .*/g) ?? [];
   const [id] = /^train-\S+/m.exec(shows(user, `${list}`, /^train-\S+ +done/m, 'the bucket has kept the history')) ?? [];

@@ -73,8 +73,8 @@ describe('the commands', () => {
   it.each<[string, string | Buffer, string]>([
     ['secrets set BAD planted', 'x', 'Give only the name'],
     ['secrets set BAD=planted', 'x', 'Give only the name'],
-    ['secrets set sk-planted', 'x', 'the name of its variable'],
-    ['secrets set SYNKTI_RUN', 'x', 'the name of its variable'],
+    ['secrets set sk-planted', 'x', 'named after its environment variable'],
+    ['secrets set SYNKTI_RUN', 'x', 'named after its environment variable'],
     ['secrets set BAD', '\n', 'is empty'],
     ['secrets set BAD', 'planted\0', 'not text'],
     ['secrets set BAD', Buffer.from([0xff]), 'not text'],

@@ -30,7 +30,7 @@ export function commandWith({ flags, command, kept }: Typed, changes: TaskFlags)
   const earlier = variablesOf(flags).filter((one) => !added.map(nameOf).includes(nameOf(one)));
   const changed: TaskFlags = { ...flags, ...changes, env: [...earlier, ...added] };
   if (changed.continue === undefined && kept.length > 0) {
-    return `${changesText(flags, changes)}, and name the settings under "As before"`;
+    return `${changesText(flags, changes)}, and add the settings listed under "As before"`;
   }
   // A value of --env can be a secret, which must not reach a build log.
   if (earlier.some((one) => one.includes('=') && nameOf(one) !== 'PYTHONPATH')) return changesText(flags, changes);
@@ -90,6 +90,6 @@ export async function forecastText(typed: Typed, plan: RunPlan): Promise<string>
 export function droppedText({ oldCommand = [], fields }: Inherited, { task }: RunPlan): string {
   const dropped = droppedArguments(oldCommand, commandOf(task));
   if (dropped.length === 0) return '';
-  const advice = 'If the program needs them, repeat them, and cancel a task that lacks them.';
+  const advice = 'If the program needs them, add them again, and cancel any task that started without them.';
   return `Warning: this command drops arguments that ${fields.continue} had:\n  ${dropped.map(shellWord).join(' ')}\n${advice}\n`;
 }

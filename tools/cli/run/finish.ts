@@ -146,8 +146,8 @@ function unsavedNote(task: TaskSpec, views: readonly TaskView[]): string {
   if (unsaved.length === 0) return '';
   const ids = unsaved.map(({ id }) => id);
   const text = unsaved.every(({ lease }) => lease?.checkpoint != null)
-    ? `saved 0 bytes in ${folder}/. If your program saves elsewhere, --continue would repeat the work. Name that folder with --checkpoint in a new run.`
-    : 'saved no checkpoint, so --continue would repeat the work. To keep a save after a failure, replace the file $SYNKTI_CHECKPOINT_MARKER after it, as synkti.checkpoint does.';
+    ? `saved 0 bytes in ${folder}/. If your program saves elsewhere, --continue would repeat the work. Pass that folder to --checkpoint in a new run.`
+    : 'saved no checkpoint, so --continue would repeat the work. For a checkpoint to survive a failure, replace the file $SYNKTI_CHECKPOINT_MARKER after each save, as synkti.checkpoint does.';
   const rescue = 'To use the files that it left, see "Fix a failure and continue" in docs/run.md.';
   return `${wrap(`Note: ${several(ids, 3)} ${text} ${rescue}`, 80).join('\n')}\n`;
 }

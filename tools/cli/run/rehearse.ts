@@ -70,7 +70,7 @@ export async function rehearse(command: readonly string[], given: RehearseFlags)
   for (const sent of plan.submission.folders) writeError(uploadedText(sent, true).replace(/.*\n/, ''));
   writeError(await forecastText(typed, plan).catch(() => ''));
   writeLine(
-    `The program will run ${plan.task.checkpoint === null ? 'three or four' : 'four or five'} times, each time in a copy of your files. What it does elsewhere, such as sending mail, happens each time. The first run installs the packages.`,
+    `The program will run ${plan.task.checkpoint === null ? 'three or four' : 'four or five'} times, each time in a copy of your files. Side effects, such as sending mail, happen each time. The first run installs the packages.`,
   );
   if (given.dryRun === true) {
     if (given.json) writeOut(`${JSON.stringify({ format: 1, ...plan.choices, ...settingsJson(defaults) }, null, 2)}\n`);

@@ -120,7 +120,7 @@ export function register(program: Command): void {
         return;
       }
       if (words.length === 0 && flags.continue === undefined && flags.image === undefined) {
-        throw new UserError('Name a program, for example: synkti run train.py');
+        throw new UserError('Specify a program, for example:\n  synkti run train.py');
       }
       projectRoot(String(flags.workdir ?? '.'));
       if (flags.rehearse === true) {

@@ -81,7 +81,7 @@ function nameIn([name = '', ...others]: readonly string[]): string {
   }
   if (VARIABLE.test(name) && !name.startsWith('SYNKTI_')) return name;
   throw new UserError(
-    'A secret has the name of its variable, such as API_TOKEN. Use letters, digits, and underscores, and start neither with a digit nor with SYNKTI_.',
+    'A secret is named after its environment variable, such as API_TOKEN. Use letters, digits, and underscores, and do not start with a digit or SYNKTI_.',
   );
 }
 
@@ -177,7 +177,7 @@ const remove: Work = async (session, flags, words) => {
     session,
     { cluster, name },
     () =>
-      `Deleted the secret ${name} of cluster ${cluster}.\nSecrets Manager can restore it for ${RECOVERY_DAYS} days, and does not charge for it.\n`,
+      `Deleted the secret ${name} of cluster ${cluster}.\n${session.local ? '' : `Secrets Manager can restore it for ${RECOVERY_DAYS} days, and does not charge for it.\n`}`,
   );
   writeError(session.suggest(await warningIfRequired(session, cluster, name)));
 };

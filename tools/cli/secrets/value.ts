@@ -15,7 +15,7 @@ export async function readValue(name: string): Promise<string | null> {
   if (Buffer.byteLength(value ?? '') > MAX_BYTES) throw tooLong();
   const padding = paddingOf(value ?? '');
   if (padding !== null) {
-    writeError(`Note: the value ${padding}, which tasks get too.\nIf that is a slip, set the secret again.\n`);
+    writeError(`Note: the value ${padding}, and was not trimmed.\nIf that is a mistake, set the secret again.\n`);
   }
   return value;
 }
@@ -27,7 +27,7 @@ function paddingOf(value: string): string | null {
   return /^\s/.test(value) ? 'starts with a space or a blank line' : null;
 }
 
-const tooLong = (): UserError => new UserError(`The value is too long. Secrets Manager holds ${MAX_BYTES} bytes.`);
+const tooLong = (): UserError => new UserError(`The value is too long. The limit is ${MAX_BYTES} bytes.`);
 
 async function readInput(): Promise<Buffer> {
   let bytes = Buffer.alloc(0);
@@ -47,7 +47,7 @@ function textOf(bytes: Buffer): string {
   const text = bytes.toString('utf8');
   if (bytes.includes(0) || !Buffer.from(text).equals(bytes)) {
     throw new UserError(
-      'The value is not text in UTF-8, so a variable cannot hold it. Encode it first, as with base64.',
+      'The value is not text in UTF-8, so a variable cannot hold it. Encode it first, for example with base64.',
     );
   }
   return text.replace(/^\uFEFF/, '').replace(/^([^\r\n]*)\r?\n$/, '$1');

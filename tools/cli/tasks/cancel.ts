@@ -38,7 +38,7 @@ async function olderNodeNote({ store }: TaskQueue, ends: Canceled['ends']): Prom
   const keepers = ends.filter(({ end }) => end.type === 'canceled' && end.keepsFiles === true);
   for (const node of new Set(keepers.flatMap(({ task }) => task.lease?.holder ?? []))) {
     if (await nodeCan(store, node, 'keep-last-save')) continue;
-    const text = `Note: ${node} has Synkti 0.7, so --continue starts from the last uploaded checkpoint, if there is one. Later saves are only among the kept files.`;
+    const text = `Note: ${node} has Synkti 0.7, so --continue starts from the last uploaded checkpoint, if there is one. Later saves can only be downloaded, with "tasks get --kept".`;
     return `${wrap(text, 80).join('\n')}\n`;
   }
   return '';

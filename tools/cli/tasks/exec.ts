@@ -40,7 +40,7 @@ export function readExec(
   // Without the dashes, a flag such as --json would be taken from the command.
   if (name === undefined || names.length > 1 || command === null || !command[0]) {
     throw new UserError(
-      'Name one task, and enter its command after --, for example:\n  synkti tasks exec ID -- nvidia-smi',
+      'Specify one task, and put the command after --, for example:\n  synkti tasks exec ID -- nvidia-smi',
     );
   }
   if (/^(\S*\/)?((ba|z)?sh|i?python3?)( -[il]+)?$/.test(command.join(' '))) {
@@ -78,7 +78,10 @@ export function exec(place: Place, operands: readonly string[], flags: ExecFlags
   const { session, cluster } = place;
   const { name, ...command } = readExec(operands, flags);
   // A command such as `cat > config` would empty a file of the task.
-  if (hasInput(0)) throw new UserError('A command gets no input. Put the text into the command, or add: < /dev/null');
+  if (hasInput(0))
+    throw new UserError(
+      'Standard input is not forwarded to the task. Put the text into the command, or add: < /dev/null',
+    );
   const printers = { stdout: printerFor(process.stdout), stderr: printerFor(process.stderr) };
   const kept = { stdout: [] as Uint8Array[], stderr: [] as Uint8Array[] };
   return stoppable(async (signal) => {
@@ -89,7 +92,7 @@ export function exec(place: Place, operands: readonly string[], flags: ExecFlags
     const [stdout, stderr] = [kept.stdout, kept.stderr].map((chunks) => Buffer.concat(chunks).toString());
     if (session.json) printResult(session, { cluster, ...end, execution: fencingToken, stdout, stderr }, () => '');
     if (end.exitCode !== null) return end.exitCode;
-    const advice = reason === 'timeout' ? ' To allow more, use --timeout.' : '';
+    const advice = reason === 'timeout' ? ' To allow more time, use --timeout.' : '';
     writeError(`${wrap(`synkti: ${end.problem}${advice}`, terminalWidth()).join('\n')}\n`);
     return signal.aborted ? 130 : reason === 'timeout' ? TIMEOUT_CODE : 1;
   });

@@ -72,7 +72,7 @@ async function followExecutions(
       const earlier = attempts.find((one) => one.fencingToken === printer?.fencingToken);
       if (isRun && earlier !== undefined) {
         await printer?.finishEarlier(task, earlier).catch(tolerate);
-        const how = spec?.checkpoint == null ? 'starts over' : 'goes on from its last checkpoint, if it has one';
+        const how = spec?.checkpoint == null ? 'starts over' : 'resumes from its last checkpoint, if it has one';
         say(`The log restarts here: the program ${how}.\n`);
       }
       printer = new LogPrinter(

@@ -111,7 +111,7 @@ function stuckText(tasks: readonly TaskView[]): string {
   const advice = new Set(
     tasks.flatMap(({ blocked }) => (blocked?.obstacle == null ? [] : obstacleAdvice(blocked.obstacle))),
   );
-  const more = advice.size > 3 ? [`... and ${advice.size - 3} more. To see all, run: synkti tasks`] : [];
+  const more = advice.size > 3 ? [`... and ${advice.size - 3} more. To see all, run:\n  synkti tasks`] : [];
   return [...[...advice].slice(0, 3), ...more].map((line) => `${line}\n`).join('');
 }
 

@@ -48,7 +48,7 @@ export function getLive(place: Place, operands: readonly string[], flags: GetFla
     const options = { path, folder, follows, force, note, onProgress, explain: session.explain };
     const copied = await getLiveFiles(await openInspection(place, signal), name, options).finally(() => status(''));
     if (signal.aborted) {
-      note('synkti: Stopped copying. The task goes on, and the same command continues.');
+      note('synkti: Stopped copying. The task is not affected. To resume, repeat the command.');
       return 130;
     }
     const { task, found, conflicts, ...rest } = copied;

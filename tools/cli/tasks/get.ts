@@ -62,7 +62,9 @@ export async function get(place: Records, operands: readonly string[], flags: Ge
     }),
   ).finally(progress.clear);
   if (both === null) {
-    writeError(`synkti: Canceled.${what === 'checkpoint' ? '' : ' The same command downloads the missing files.'}\n`);
+    writeError(
+      `synkti: Canceled.${what === 'checkpoint' ? '' : ' Repeat the command to download the remaining files.'}\n`,
+    );
     return 130;
   }
   const { got, rescued } = both;
@@ -97,7 +99,8 @@ export async function get(place: Records, operands: readonly string[], flags: Ge
 }
 
 export function hideFromSubmissions(folder: string): void {
-  if (hideDownload(folder)) writeError(`A submission sends ${folder} only if you name it in --data or --workdir.\n`);
+  if (hideDownload(folder))
+    writeError(`New tasks will not receive ${folder} unless you pass it to --data or --workdir.\n`);
 }
 
 const MOST_ROWS = 50;

@@ -49,6 +49,6 @@ export function reportDeletion(session: CommandSession, error: unknown, id?: str
   if (!(error instanceof ClusterDeleted)) throw error;
   writeError(`synkti: ${error.message}\n`);
   if (error.bucket !== null)
-    writeError(`To see what its bucket has kept:\n${historyCommands(session, error.bucket, id)}\n`);
+    writeError(`To read the task history from its bucket:\n${historyCommands(session, error.bucket, id)}\n`);
   return 1;
 }

@@ -109,7 +109,7 @@ export function listText(
   }: ListOptions = {},
 ): string {
   if (snapshot.tasks.length === 0)
-    return `Cluster ${cluster} has no tasks. To submit tasks: synkti submit --cluster ${cluster} tasks.jsonl\n`;
+    return `Cluster ${cluster} has no tasks. To submit tasks:\n  synkti submit --cluster ${cluster} tasks.jsonl\n`;
   const { counted, listed, some } = linesOf(snapshot, shown, all, unfoldsSweeps);
   const lines = [`${countText(counted.length, 'task')}: ${countsText(countsOf(counted))}`, ''];
   if (listed.length === 0) return `${lines[0]}\nNo task is in the selected states.\n`;

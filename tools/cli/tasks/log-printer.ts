@@ -224,7 +224,7 @@ export class LogPrinter {
     const { say, session } = this.#options;
     say(
       session.suggest(
-        `Some output is left out here. A log keeps at most its last 8 MiB.\nTo see those when the task has ended: synkti tasks logs ${this.#task.id}\n`,
+        `Some output is left out here. A log keeps at most its last 8 MiB.\nTo read it after the task has ended:\n  synkti tasks logs ${this.#task.id}\n`,
       ),
     );
   }

@@ -53,7 +53,7 @@ export async function writeSetupLog(store: QueueStore, tasks: readonly TaskView[
   const { fencingToken, terminal, write, say } = options;
   const [task] = tasks;
   if (task === undefined || new Set(tasks.map(({ array, id }) => array ?? id)).size > 1) {
-    throw new UserError('--setup is for one task or one array. Name only one.');
+    throw new UserError('--setup is for one task or one array. Specify only one.');
   }
   const copy = await readSetupLog(store, tasks, fencingToken);
   if (copy === null) throw new UserError(`Task "${task.id}" ${await whyNoSetupLog(store, task, tasks.length === 1)}`);
@@ -65,12 +65,12 @@ export async function writeSetupLog(store: QueueStore, tasks: readonly TaskView[
 async function whyNoSetupLog(store: QueueStore, task: TaskView, isOnly: boolean): Promise<string> {
   const spec = await specOf(store, task);
   if (spec?.workdir?.setup === undefined) return 'has no setup.';
-  if (spec.suspend === true) return 'runs its setup itself, so its log has that output. Leave out --setup.';
+  if (spec.suspend === true) return 'writes the output of its setup to its main log. Leave out --setup.';
   if (!hasRun(task)) return 'has not run yet.';
   if (task.array === null)
-    return 'has stored no output of its setup. It has not come that far, or its node has a release before 0.7.';
-  const advice = isOnly ? ` For that of its array: synkti tasks logs ${task.array} --setup` : '';
-  return `has stored no output of its setup. Its node had run it for another task, or has a release before 0.7.${advice}`;
+    return 'has no setup log. It did not reach the setup, or its node runs a release older than 0.7.';
+  const advice = isOnly ? `\nTo see the setup log of its array:\n  synkti tasks logs ${task.array} --setup` : '';
+  return `has no setup log. Its node had already run the setup for another task, or runs a release older than 0.7.${advice}`;
 }
 
 /** Writes the logs of several tasks one after the other. Each line names its task. */

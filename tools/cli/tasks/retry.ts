@@ -94,7 +94,7 @@ export async function retry(
     if (end.why === 'overtaken') throw alreadyRetried(end.duplicates);
     // The other command has made no reservation. If it sees these runs, it withdraws its own too.
     throw new UserError(
-      `Another user is retrying ${several(end.duplicates)} now.\nThat retry may be refused too. If no new run appears, try again.\nTo check, run: synkti tasks`,
+      `Another user is retrying ${several(end.duplicates)} now.\nThat retry may fail too. If no new run appears, try again.\nTo check, run:\n  synkti tasks`,
     );
   }
   const tasks = runs.map(({ id, run, resume }) => ({ id, run, resume }));
@@ -132,7 +132,7 @@ function filesNote(runs: readonly TaskSpec[], known: readonly TaskView[]): strin
   if (time === undefined) return '';
   const when = otherTimes.length === 0 ? ` at ${time} UTC` : '';
   return paragraph(
-    `Note: the retry runs the files that were submitted with ${several(stepNames(withFiles), 3)}${when}. To run edited files, submit them with another ID. With --continue, they keep the work of a failed task.`,
+    `Note: the retry runs the files that were submitted with ${several(stepNames(withFiles), 3)}${when}. To run edited files, submit them with another ID. Add --continue to keep the work of a failed task.`,
   );
 }
 
@@ -140,12 +140,12 @@ function keptNote({ kept }: RetrySelection): string {
   if (kept.length === 0) return '';
   const count = countText(kept.length, 'task that is done does', 'tasks that are done do');
   return paragraph(
-    `Note: in ${several(stepNames(kept), 3)}, ${count} not run again. To repeat a task of an array, name that task, such as ${kept[0]?.id}.`,
+    `Note: in ${several(stepNames(kept), 3)}, ${count} not run again. To repeat a task of an array, specify its ID, such as ${kept[0]?.id}.`,
   );
 }
 
 function earlyNote(ids: readonly string[]): string {
   if (ids.length === 0) return '';
-  const text = `Note: the new runs do not hold back ${several(ids, 3)}, which can therefore start with old results. To prevent that, run:`;
+  const text = `Note: ${several(ids, 3)} will not wait for the new runs, and may start with old results. To prevent that, run:`;
   return `${paragraph(text)}  synkti tasks cancel ${ids.join(' ')}\n  synkti tasks retry ${ids.join(' ')}\n`;
 }

@@ -23,7 +23,7 @@ export function register(program: Command): void {
     .addHelpText('after', EXAMPLES)
     .action(({ json }: { readonly json?: boolean }) => {
       const folder = join(packageRoot(), 'examples/snakemake');
-      if (!existsSync(folder)) throw new UserError('The package lacks examples/snakemake. Install Synkti again.');
+      if (!existsSync(folder)) throw new UserError('The package is missing examples/snakemake. Install Synkti again.');
       writeOut(`${json === true ? JSON.stringify({ format: 1, folder }, null, 2) : folder}\n`);
     });
 }

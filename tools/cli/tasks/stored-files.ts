@@ -92,7 +92,7 @@ export function credentialsNote(exposures: readonly Exposure[], bucket: string, 
   if (first === undefined) return '';
   const shown = exposures.slice(0, MAX_DELETED_TASKS);
   const found = [
-    `synkti: There are files of credentials in the ${first.what} of ${first.task.id}: ${pathsText(first.credentials)}.`,
+    `synkti: There are credential files in the ${first.what} of ${first.task.id}: ${pathsText(first.credentials)}.`,
     exposures.length === 1 ? [] : `The same goes for ${countText(exposures.length - 1, 'other task')}.`,
   ]
     .flat()
@@ -112,10 +112,10 @@ export function credentialsNote(exposures: readonly Exposure[], bucket: string, 
   ];
   const commands = shown.flatMap((one) => deletions(one, bucket, suggest));
   const next = exposures[MAX_DELETED_TASKS]?.task;
-  const more = next && `Each further task shows its own commands, as in:\n  synkti tasks show ${runName(next)}\n`;
+  const more = next && `To see the commands for another task, run for example:\n  synkti tasks show ${runName(next)}\n`;
   // The objects of a checkpoint are named after their content, and a checkpoint without one of them is useless.
   const checkpoint = shown.some(({ task }) => task.lease?.checkpoint != null && mayHaveKeptFiles(task))
-    ? paragraph('A checkpoint can have them too, until "tasks clean" deletes it.')
+    ? paragraph('A checkpoint may also contain them, until "tasks clean" deletes it.')
     : '';
   return [paragraph(sentences.flat().join(' ')), ...commands, checkpoint, suggest(more ?? '')].join('');
 }

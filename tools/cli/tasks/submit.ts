@@ -129,7 +129,7 @@ function submitWithProgress(
   const words = {
     first: 'Trying to withdraw the tasks. Press Ctrl-C again to leave them in the queue.',
     second: session.suggest(
-      `Canceled. Some of the ${countText(total, 'task')} may be in the queue. To list them: synkti tasks --cluster ${name}`,
+      `Canceled. Some of the ${countText(total, 'task')} may be in the queue. To list them:\n  synkti tasks --cluster ${name}`,
     ),
   };
   return stoppable(async (signal) => {
@@ -255,14 +255,14 @@ export function uploadedText(packed: PackedFolder, isNew: boolean): string {
     ['Sent although they are ignored, because Git tracks them (.synktiignore can exclude them)', packed.tracked],
     ['Sent although they are ignored, because they tell Snakemake what is outdated', packed.records],
     ['Not sent, because they have no files to send (add one, such as .keep)', packed.emptyFolders],
-    ['Not sent, except for outputs, because tasks get wrote them (--data sends them)', packed.downloads],
+    ['Not sent, except for outputs, because "tasks get" downloaded them (--data sends them)', packed.downloads],
     ['Not sent, because the folder would be too large with them', packed.withoutRoom],
     [
       'Not sent, because ignore rules match without regard to case (!NAME in .synktiignore includes them)',
       packed.otherCase,
     ],
     [
-      'Not sent although the task names them, because they are ignored (!NAME in .synktiignore includes them)',
+      'Not sent although the task refers to them, because they are ignored (!NAME in .synktiignore includes them)',
       packed.excludedEnvironments,
     ],
     ['Not sent, because they link to other folders', packed.skipped],
@@ -312,7 +312,7 @@ function notPut(session: CommandSession, end: Exclude<PutEnd, { type: 'put' }>, 
       : ` A node has already started ${several(standing)}, so ${standing.length === 1 ? 'it remains' : 'they remain'} in the queue.`,
     unsure.length === 0
       ? ''
-      : ` ${several(unsure)} may be in the queue. To check, run: synkti tasks --cluster ${cluster}`,
+      : ` ${several(unsure)} may be in the queue. To check, run:\n  synkti tasks --cluster ${cluster}`,
   ].join('');
   const what = none ? 'no tasks were submitted.' : `not all of the ${countText(all, 'task')} were submitted.`;
   switch (end.why) {
@@ -322,11 +322,11 @@ function notPut(session: CommandSession, end: Exclude<PutEnd, { type: 'put' }>, 
     case 'overtaken':
     case 'duplicate':
       throw new UserError(
-        `Another user submitted the same IDs at the same time (${several(end.duplicates)}): ${what}${stands} Use other IDs.`,
+        `Another user submitted the same IDs at the same time (${several(end.duplicates)}): ${what}${stands}\nUse other IDs.`,
       );
     case 'failed': {
       const reason = session.explain(end.error);
-      const text = `${reason.message} Result: ${what}${stands}`;
+      const text = `${reason.message}\nResult: ${what}${stands}`;
       if (reason instanceof UserError) throw new UserError(text, { cause: end.error });
       throw new AwsFailure(text, { cause: end.error });
     }

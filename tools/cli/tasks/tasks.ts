@@ -216,7 +216,7 @@ function refuseWords(command: Command): void {
   const [word] = command.args;
   if (word === undefined) return;
   const names = command.commands.map((one) => one.name());
-  const hint = suggestion(word, names) || ` To show a task: synkti tasks show ${word.slice(0, 70)}`;
+  const hint = suggestion(word, names) || ` To show a task:\n  synkti tasks show ${word.slice(0, 70)}`;
   throw new UserError(`Unknown subcommand "${word.slice(0, 70)}" of synkti tasks.${hint}`);
 }
 
@@ -350,7 +350,9 @@ async function logs(place: Records, ids: readonly string[], flags: Flags): Promi
   if (task === undefined || (tasks.length > 1 && flags.setup !== true)) {
     if (flags.follow === true || readExecution(flags) !== null) {
       const option = flags.follow === true ? '--follow' : '--execution';
-      throw new UserError(`${option} is for one task, but these are ${tasks.length}. Name one, such as ${task?.id}.`);
+      throw new UserError(
+        `${option} is for one task, but you selected ${tasks.length}. Specify one, such as ${task?.id}.`,
+      );
     }
     await writeLogs(store, tasks, {
       terminal,

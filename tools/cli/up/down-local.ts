@@ -24,7 +24,7 @@ export async function downLocal(flags: DownFlags): Promise<number> {
   if (isInUse) await local.stop();
   const { folder } = localFiles();
   const kept = [
-    'Its results, logs, and secrets stay. To list its tasks:',
+    'Its results, logs, and secrets are kept. To list its tasks:',
     '  synkti tasks --local',
     'To delete all of that:',
     `  rm -r ${shellWord(folder)}`,
@@ -43,9 +43,9 @@ const cancelOpenTasks = (flags: DownFlags): Promise<readonly string[] | number> 
   withSession(flags, async (session) => {
     const ids = (await readOpenTasks(session, LOCAL_CLUSTER)).tasks.map(({ id }) => id);
     if (ids.length === 0) return ids;
-    tell(session, `The local cluster has ${countText(ids.length, 'open task')} to cancel: ${several(ids, 10)}.`);
+    tell(session, `The local cluster has ${countText(ids.length, 'unfinished task')} to cancel: ${several(ids, 10)}.`);
     return stoppable(async (signal) => {
-      if (flags.yes !== true && !(await agrees(session, 'End the cluster?', signal))) return signal.aborted ? 130 : 1;
+      if (flags.yes !== true && !(await agrees(session, 'Stop the cluster?', signal))) return signal.aborted ? 130 : 1;
       const cluster = await openCluster(flags, session);
       await cancelNamed({ cluster: cluster.name, ...(await cluster.tasks()) }, ids, { ignoreUnknown: true });
       return ids;

@@ -25,7 +25,7 @@ export const down = (flags: DownFlags): Promise<number> =>
     tell(session, `The cluster "${cluster}" is in ${placeText(session, account)}.`);
     const openTasks = await tellOpenTasks(session, cluster);
     if (bucket !== null)
-      tell(session, 'Its bucket stays, with the history, logs, results, and checkpoints of its tasks.');
+      tell(session, 'Its bucket will be kept, with the history, logs, results, and checkpoints of its tasks.');
     return stoppable(async (signal) => {
       if (flags.yes !== true && !(await agrees(session, 'Delete the cluster?', signal)))
         return signal.aborted ? 130 : 1;
@@ -48,11 +48,11 @@ export const down = (flags: DownFlags): Promise<number> =>
 async function tellOpenTasks(session: CommandSession, cluster: string): Promise<string[] | null> {
   try {
     const ids = (await readOpenTasks(session, cluster)).tasks.map(({ id }) => id);
-    const some = `${countText(ids.length, 'open task')}, which will never finish: ${several(ids, 10)}`;
-    tell(session, `It has ${ids.length === 0 ? 'no open tasks' : some}.`);
+    const some = `${countText(ids.length, 'waiting or running task')}, which will never finish: ${several(ids, 10)}`;
+    tell(session, `It has ${ids.length === 0 ? 'no waiting or running tasks' : some}.`);
     return ids;
   } catch (error) {
-    tell(session, `Its open tasks are unknown. ${session.explain(error).message}`);
+    tell(session, `Could not check for unfinished tasks. ${session.explain(error).message}`);
     return null;
   }
 }

@@ -70,14 +70,13 @@ export async function openLocal({ submits, python: program, onNote }: LocalOptio
       if (reason(true) !== null) {
         local.close();
         throw new UserError(
-          `${reason(true)} It cannot change while tasks are open or another command uses it. Wait for them, or end it:\n  synkti down --local`,
+          `${reason(true)} It cannot restart while it has unfinished tasks or another command is using it. Wait for them, or stop it:\n  synkti down --local`,
         );
       }
-      onNote?.(`${difference} It restarts only when it is idle, so your tasks use what it has.`);
+      onNote?.(`${difference} It restarts only when it is idle, so your tasks will use its current configuration.`);
       return local;
     }
-    if (!local.isBusy && (await local.stopIfIdle()))
-      onNote?.(`${difference} It restarts, so packages are installed again.`);
+    if (!local.isBusy && (await local.stopIfIdle())) onNote?.(`${difference} It will restart and reinstall packages.`);
     else {
       local.close();
       await sleep(Math.random() * MAX_ABSENCE_MS);
@@ -174,7 +173,7 @@ async function start(files: LocalFiles, setup: NodeSetup, onNote?: LocalOptions[
     }
     if (child.exitCode !== 0) break;
   }
-  throw new Error(`The local cluster has ended during its start. The reason is at the end of ${files.log}`);
+  throw new Error(`The local cluster exited during startup. The reason is at the end of ${files.log}`);
 }
 
 function createFolder({ folder, socket }: LocalFiles): void {

@@ -142,7 +142,7 @@ function shellVariableNotes({ project, command, task, isFlags, provided = [] }: 
   if (names.length === 0) return [];
   const fix = isFlags ? '--env NAME, or --secret NAME for a credential' : 'env, or secrets for a credential';
   return [
-    `the task does not get these variables of yours, which the program may read: ${several(names, 10)}. To pass one, use ${fix}.`,
+    `the program may read these environment variables, which are not passed to the task: ${several(names, 10)}. To pass one, use ${fix}.`,
   ];
 }
 
@@ -158,7 +158,7 @@ function storedPathNotes(project: Project): string[] {
   );
   if (paths.length === 0) return [];
   return [
-    `the absolute path ${project.root} appears in ${several(paths, 3)}. A node in AWS lacks that folder, and what a local task writes there is no result. Use a relative path, or add files of an earlier run to .synktiignore.`,
+    `the absolute path ${project.root} appears in ${several(paths, 3)}. That folder does not exist on a node in AWS, and files that a local task writes there are not collected as results. Use a relative path. If an earlier run wrote these files, add them to .synktiignore.`,
   ];
 }
 
@@ -205,7 +205,7 @@ function unreadVariableNotes(project: Project, command: readonly string[], { eac
     ? 'Read the values from os.environ.'
     : `To pass the values, add arguments such as:\n  ${flags.join(' ')}`;
   return [
-    `your code does not seem to read ${several(unread)} from its environment, so all tasks may do the same. ${fix}`,
+    `your code does not seem to read ${several(unread)} from its environment, so all tasks may do the same work. ${fix}`,
   ];
 }
 
@@ -217,7 +217,7 @@ function markerNotes(project: Project, command: readonly string[], task: TaskSpe
   const texts = [...command, ...Object.values(added).map(String)];
   if (usesCheckpoints(project, texts, 'SYNKTI_CHECKPOINT_MARKER')) return [];
   return [
-    'your code does not seem to mark its saves, so --continue can lack the last ones after a failure. See docs/checkpoints.md.',
+    'your code does not seem to mark its checkpoints as complete, so --continue may miss the latest ones after a failure. See docs/checkpoints.md.',
   ];
 }
 

@@ -212,7 +212,7 @@ function planSetup(
     roots: [...plain.roots, ...locals.flatMap(({ roots }) => roots)],
     isConda: conda !== undefined,
     notes: [
-      ...(seesAll ? ['the setup builds code of this folder, so a node repeats it after each edit.'] : []),
+      ...(seesAll ? ['the setup builds code in this folder, so a node repeats it after each edit.'] : []),
       ...unsentSettingsNotes(project, wanted),
     ],
   };
@@ -223,7 +223,7 @@ function unsentSettingsNotes(project: Project, { isFlags }: Wanted): string[] {
   const outer = outerFolders(project).find((one) => existsSync(join(one, 'uv.toml')));
   if (outer === undefined || foldersOf(project).some((one) => one.has('uv.toml'))) return [];
   return [
-    `${join(outer, 'uv.toml')} is not sent, so a public package can take the place of one from its indexes. To use them, send its folder with ${isFlags ? '--project' : 'the argument project'}.`,
+    `${join(outer, 'uv.toml')} is not sent, so a public package could be installed instead of one from its indexes. To use them, send its folder with ${isFlags ? '--project' : 'the argument project'}.`,
   ];
 }
 

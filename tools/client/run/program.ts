@@ -27,7 +27,7 @@ export const asWritten = (words: readonly string[]): readonly string[] =>
 /** @throws UserError */
 export function readProgram(project: Project, words: readonly string[], isImage: boolean): Program {
   const [first = '', ...rest] = asWritten(words);
-  if (first === '' && !isImage) throw new UserError('Name a program, for example: synkti run train.py');
+  if (first === '' && !isImage) throw new UserError('Specify a program, for example:\n  synkti run train.py');
   if (/\.(py|ipynb)$/.test(first)) {
     const script = sentScript(project, first);
     const word = project.fromDirectory(script).replace(/^-/, './-');

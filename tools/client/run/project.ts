@@ -35,7 +35,7 @@ export function directoryIn(folder: string, current: string): string {
   const path = relative(projectRoot(folder), projectRoot(current)).replaceAll(sep, '/') || '.';
   if (!isAtOrBelow(path, '..')) return path;
   throw new UserError(
-    `The project ${folder} does not contain ${projectRoot(current)}, where the program would run.\nName a parent folder, such as .., or use --workdir in place of --project.`,
+    `The project ${folder} does not contain ${projectRoot(current)}, where the program would run.\nSpecify a parent folder, such as .., or use --workdir in place of --project.`,
   );
 }
 

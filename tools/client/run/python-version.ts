@@ -50,9 +50,9 @@ export async function refuseExcludedPython(cluster: Cluster, required: string): 
   const ofConda = [...NODE_PYTHONS, '3.10', '3.9', '3.8'].find((one) => !excludesPython(required, one));
   const once = ofConda === undefined ? '' : `\nTo get one for this task only, add: --with conda:python=${ofConda}`;
   if (origin === null)
-    throw new UserError(`${problem}\nActivate an environment with such a Python, and try again.${once}`);
+    throw new UserError(`${problem}\nActivate an environment with a matching Python, and try again.${once}`);
   const python = NODE_PYTHONS.find((one) => !excludesPython(required, one));
   if (python === undefined) throw new UserError(`${problem}\nNodes can have ${NODE_PYTHONS.join(', ')}.${once}`);
   const change = origin.upCommand({ python }) ?? `Workload.tasks({ python: '${python}' }) in its app`;
-  throw new UserError(`${problem}\nTo change the cluster: ${change}`);
+  throw new UserError(`${problem}\nTo change the cluster:\n  ${change}`);
 }

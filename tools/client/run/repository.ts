@@ -124,10 +124,12 @@ export function buildRepository(project: Project, data: readonly string[]): Repo
   const notes = [
     ...(secret.length === 0
       ? []
-      : [`the repository lacks the committed version of ${several(secret)}, because that can hold credentials.`]),
+      : [
+          `the task's repository omits the committed version of ${several(secret)}, because that can hold credentials.`,
+        ]),
     ...(unsent.length === 0
       ? []
-      : [`the task's Git has no contents for ${several(unsent)}, and shows no changes there.`]),
+      : [`the task's repository omits the contents of ${several(unsent)}, so Git shows no changes there.`]),
   ];
   return { commit, files, notes };
 }

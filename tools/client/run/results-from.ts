@@ -78,7 +78,7 @@ async function readProducer(queue: TaskQueue, id: string, attemptsLeft = 3): Pro
   const [view] = tasks;
   if (view?.id !== id) {
     throw new UserError(
-      `"${id}" is an array, whose tasks can have results at the same paths.\nName one of them, such as ${view?.id}. To read all of them, use the data task:${id}.`,
+      `"${id}" is an array, whose tasks can have results at the same paths.\nSpecify one of them, such as ${view?.id}. To read all of them, use the data task:${id}.`,
     );
   }
   const spec = await specOf(queue.store, view);
@@ -87,7 +87,7 @@ async function readProducer(queue: TaskQueue, id: string, attemptsLeft = 3): Pro
   if (spec !== null) return { ...spec, id, submittedMs: wallMs(submittedMs) };
   // A node has archived the task since the reading. The next one finds its record.
   if (attemptsLeft > 0) return readProducer(queue, id, attemptsLeft - 1);
-  throw new Error(`Cannot read the task ${id}. To see it: synkti tasks show ${id}`);
+  throw new Error(`Cannot read the task ${id}. To see it:\n  synkti tasks show ${id}`);
 }
 
 /** @throws UserError */

@@ -73,7 +73,7 @@ export async function readInherited(queue: TaskQueue, name: string, named: Setti
     return inherit(withoutContinuation(spec), view?.array === name, named);
   }
   throw new UserError(
-    `"${name}" is no task of "synkti run", so its paths and settings are unknown.\nRepeat its submission with --continue ${name}`,
+    `"${name}" was not started by "synkti run", so its paths and settings are unknown.\nRepeat its submission with --continue ${name}`,
   );
 }
 

@@ -32,7 +32,7 @@ export async function findUnsupported(
     const missing = requires.find((name) => !(offered?.includes(name) ?? name === 'chunks'));
     if (missing === undefined) continue;
     if (missing === 'chunks') {
-      const problem = `stores its checkpoints in chunks, but cluster "${cluster}" has an older release. Deploy the cluster with Synkti ${FEATURES.chunks} or later. Or start over, once the task is canceled or has failed: synkti tasks retry ${id} --from-start`;
+      const problem = `stores its checkpoints in chunks, but cluster "${cluster}" has an older release. Deploy the cluster with Synkti ${FEATURES.chunks} or later. Or start over, once the task is canceled or has failed:\n  synkti tasks retry ${id} --from-start`;
       return { index, problem };
     }
     const release = Object.hasOwn(FEATURES, missing) ? `Synkti ${FEATURES[missing as Feature]}` : 'a newer Synkti';
@@ -40,7 +40,7 @@ export async function findUnsupported(
     // Older releases do not grant the permission, so a denial most likely means an older cluster.
     const problem =
       offered === null
-        ? `uses ${option}, which needs ${release}, and you may not read whether cluster "${cluster}" has it. Deploy the cluster and the app that calls grantSubmit with ${release} or later, or allow ssm:GetParameter on ${parameter}.`
+        ? `uses ${option}, which needs ${release}, and you do not have permission to check whether cluster "${cluster}" has it. Deploy the cluster and the app that calls grantSubmit with ${release} or later, or allow ssm:GetParameter on ${parameter}.`
         : `uses ${option}, but cluster "${cluster}" has an older release. Deploy the cluster with ${release} or later, or leave out ${option}.`;
     return { index, problem };
   }

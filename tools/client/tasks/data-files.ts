@@ -103,7 +103,9 @@ function visit(walk: Walk, prefix: string, real: readonly string[], outer: reado
     if (stats.isFile()) addFile(walk, path, target, stats);
     else visit(walk, `${path}/`, [target, ...real], rules);
     if (count() > MAX_DATA_FILES) {
-      throw new UnusableData(`has more than ${MAX_DATA_FILES} files. Pack them into archives, or name its subfolders`);
+      throw new UnusableData(
+        `has more than ${MAX_DATA_FILES} files. Pack them into archives, or specify its subfolders`,
+      );
     }
   }
   if (prefix !== '' && count() === before) walk.emptyFolders.push(checked(prefix.slice(0, -1)));

@@ -21,7 +21,7 @@ export class ClusterDeleted extends Error {
 
 /** Returns null if the cluster exists, or if that is unknown: a problem of SSM must not end the wait. */
 async function findDeletion(session: Session, { cluster, store }: TaskQueue): Promise<string | null> {
-  const deleted = `The cluster "${cluster}" was deleted, so its open tasks will never finish.`;
+  const deleted = `The cluster "${cluster}" was deleted, so its remaining tasks will never finish.`;
   try {
     const { spec } = await findCluster(session, { cluster }, { needsSize: false });
     return spec.bucket === store.bucket ? null : `${deleted}\nThe new cluster of that name does not have them.`;

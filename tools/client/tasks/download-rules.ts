@@ -83,7 +83,7 @@ export function findBareRule(root: string): string | undefined {
 }
 
 export const liftedText = (folder: string): string =>
-  `the line "*" of ${join(folder, IGNORE_FILE)} does not apply, because you named a folder that it would leave empty. To exclude other files there, replace that line. If it must always apply, add a comment to the file.`;
+  `the line "*" of ${join(folder, IGNORE_FILE)} does not apply, because it would exclude everything in the folder that you specified. To exclude other files there, replace that line. If it must always apply, add a comment to the file.`;
 
 /**
  * Lists an output in the blocks in and above its folder.

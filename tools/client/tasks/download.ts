@@ -119,7 +119,7 @@ async function planDownload(remote: RemoteFolder, options: DownloadOptions): Pro
     existingFolders.has(posix.dirname(path)) ? lstatSync(join(folder, path), { throwIfNoEntry: false }) : undefined;
   const replace = (path: string, stats: Stats | undefined): void => {
     if (stats?.isDirectory()) {
-      throw new UserError(`${join(folder, path)} is a folder, but the task has a file there. Name another folder.`);
+      throw new UserError(`${join(folder, path)} is a folder, but the task has a file there. Choose another folder.`);
     }
     if (stats !== undefined) replaced.add(path);
   };
@@ -148,7 +148,7 @@ async function planDownload(remote: RemoteFolder, options: DownloadOptions): Pro
   if (replaced.size > 0 && !force) {
     const paths = several([...replaced].sort(), 3);
     throw new UserError(
-      `${folder} has other versions of ${paths}. To replace them, add --force, or name another folder.`,
+      `${folder} has other versions of ${paths}. To replace them, add --force, or choose another folder.`,
     );
   }
   return { files: files.flat(), links, replaced, executables };
@@ -182,5 +182,5 @@ export function explainFileError(error: unknown, folder: string): unknown {
   if (code === 'ENOSPC' || code === 'EDQUOT') return new AwsFailure(`The disk of ${folder} is full.`, { cause: error });
   if (syscall === undefined || (path === undefined && code !== 'EFBIG')) return error;
   const reason = code === 'ENOTDIR' || code === 'EEXIST' ? 'it is not a folder' : message;
-  return new UserError(`Cannot write to ${folder}: ${reason}. Name another folder.`, { cause: error });
+  return new UserError(`Cannot write to ${folder}: ${reason}. Choose another folder.`, { cause: error });
 }

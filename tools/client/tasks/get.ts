@@ -141,8 +141,10 @@ async function findFiles(
     const article = { output: 'an ', checkpoint: 'a ', 'kept files': '' }[what];
     const none = isArray ? `No task of the array "${name}" has ${article}${what}. ` : '';
     const hasKept = isArray && what === 'output' && (await sampleKept(store, picked)).some(({ files }) => files > 0);
-    const orAll = hasKept ? `\nTo download the files that all its tasks left: synkti tasks get ${name} --kept` : '';
-    throw new NoFiles(`${none}${missing[0]?.why}${orAll}`);
+    const orAll = hasKept ? `\nTo download the files that all its tasks left:\n  synkti tasks get ${name} --kept` : '';
+    // The reasons are single lines, because they also appear in JSON.
+    const why = missing[0]?.why.replace(/: (?=synkti [^:]*$)/, ':\n  ');
+    throw new NoFiles(`${none}${why}${orAll}`);
   }
   const byIndex = new Map(found.map(({ task, files }) => [subfolderOf(task), files]));
   const tasks = found.map(({ task }) => task);

@@ -46,7 +46,7 @@ export async function otherWorkText(place: Place, other: OtherWork, submission: 
       kept === null
         ? ''
         : ` To keep ${kept.text}, add "continue": "${old}"${kept.fromStart ? ' and "fromStart": true' : ''}.`;
-    const advice = `A retry would run the old ${what}. Submit the new ${what} with another "id", such as "${id}".${more} Tasks that wait for "${task.id}" need new IDs too, and must name "${id}" in "after" and "data".`;
+    const advice = `A retry would run the old ${what}. Submit the new ${what} with another "id", such as "${id}".${more} Tasks that wait for "${task.id}" need new IDs too, and must refer to "${id}" in "after" and "data".`;
     const others = await adviceForLines(
       place,
       submission.tasks.filter((one) => one !== task),
@@ -60,12 +60,12 @@ export async function otherWorkText(place: Place, other: OtherWork, submission: 
       lines.push(
         ...wrap(`A retry would run the old ${what}. To run the new ${what}, and keep ${kept.text}:`, WIDTH),
         `  ${commandWith({ id, continue: old, fromStart: kept.fromStart })}`,
-        fromBeginning(task, folders, 'If your change makes that work wrong, start from the beginning', {
+        fromBeginning(task, folders, 'If your change invalidates that work, start from the beginning', {
           command: fresh,
         }),
       );
     }
-    lines.push(...wrap(`A later step must name ${id} in --after and --data.`, WIDTH));
+    lines.push(...wrap(`Later steps must use ${id} in --after and --data.`, WIDTH));
   }
   lines.push(...(await oldInputLines(place, task.after ?? [])));
   if (existing.some(({ state }) => !isFinal(state))) {
@@ -124,8 +124,8 @@ async function oldInputLines(place: Place, names: readonly string[]): Promise<st
   const newer = found.filter((id) => id !== null);
   const fix =
     newer.length === 0
-      ? 'If your edit belongs to an earlier step, submit that step with a new ID first, and name that ID.'
-      : `For the newer results, name ${several(newer, MAX_LOOKED_UP)} instead.`;
+      ? 'If your edit belongs to an earlier step, submit that step with a new ID first, and refer to that ID.'
+      : `For the newer results, use ${several(newer, MAX_LOOKED_UP)} instead.`;
   return wrap(`With the new ID alone, the task still uses the old results of ${several(after, 3)}. ${fix}`, WIDTH);
 }
 

@@ -50,7 +50,7 @@ export function missingInputText(selection: Selection, paths: readonly string[],
   // An old checkpoint would replace the task's own work.
   const caution = context.isRefused
     ? `If the program writes it, as a checkpoint or an output, add "/${rule}" to ${file}, and the task starts without it${rule.endsWith('/') ? `. With "/${rule}*" instead, it gets the empty folder` : ''}`
-    : `If the program writes it, do not send it, and name a checkpoint with ${context.isFlags ? '--checkpoint' : '"checkpoint"'}`;
+    : `If the program writes it, do not send it, and specify a checkpoint folder with ${context.isFlags ? '--checkpoint' : '"checkpoint"'}`;
   const fix = isLink
     ? `It links to another place. To send it, add ${asData}, or replace the link with a copy`
     : `Git ignores it. ${caution}. If it is an input, add ${asData}, or add ${lines} to ${file}`;
@@ -60,7 +60,7 @@ export function missingInputText(selection: Selection, paths: readonly string[],
       `the task may read ${first}, which ${context.isRefused ? 'would not be' : 'is not'} sent`,
       fix,
       `If the task does not need it, add "${rule}" to ${isLink ? file : 'that file'}`,
-      ...(others.length === 0 ? [] : [`Also decide on ${several(others)}`]),
+      ...(others.length === 0 ? [] : [`The same applies to ${several(others)}`]),
     ].join('. '),
   );
 }

@@ -86,7 +86,7 @@ function list(folder: string): Result<ListedData> {
   } catch (error) {
     if (error instanceof UnusableData) return failure(`${shown} ${error.message}`);
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') return failure(`cannot read ${shown}: ${messageOf(error)}`);
-    return failure(`${shown} does not exist. Name a folder of this machine, "s3://bucket/prefix", or "task:ID"`);
+    return failure(`${shown} does not exist. Specify a local folder, "s3://bucket/prefix", or "task:ID"`);
   }
 }
 
@@ -126,7 +126,7 @@ export function localDataNotes({
     [sensitive, 'Warning: everyone who submits tasks to this cluster can read', ` ${fix} --secret.`],
     [followed, 'Sent with the files that they link to, outside the folder:', ''],
     [excluded, 'Not sent, because .synktiignore excludes them:', ''],
-    [unusable, 'Not sent, because they are special files, or links that lead nowhere, in a circle, or into .git:', ''],
+    [unusable, 'Not sent, because they are special files, or links that are broken, circular, or point into .git:', ''],
   ] as const;
   const lines = notes.flatMap(([paths, start, end]) =>
     paths.length === 0 ? [] : printable(`${start} ${named(paths)}.${end}`),
@@ -184,7 +184,7 @@ async function hashFolder(
   const listing = Buffer.from(JSON.stringify({ format: FORMAT.dataListing, files, emptyFolders }));
   if (listing.length > MAX_LISTING_BYTES) {
     throw new UserError(
-      `The list of the files in ${printable(data.folder)} exceeds ${showBytes(MAX_LISTING_BYTES)}. Name its subfolders in "data".`,
+      `The list of the files in ${printable(data.folder)} exceeds ${showBytes(MAX_LISTING_BYTES)}. List its subfolders in "data".`,
     );
   }
   // This digest leaves out the times. Otherwise, a touched or copied file would make a repeated submission count as

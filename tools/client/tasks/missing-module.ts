@@ -36,6 +36,6 @@ export function missingModuleAdvice({ state, lease }: TaskView, spec: TaskSpec |
         ? 'list its package in a requirements.txt, or use --active.'
         : `install its package, as with ${PIP_SETUP}, or use "synkti run".`;
   return [
-    `The task lacks the module ${name}. If that is your own code, send the folder that has it with ${isRun ? '--project' : '--workdir'}. Otherwise, ${fix}`,
+    `The task cannot find the module ${name}. If that is your own code, send the folder that contains it with ${isRun ? '--project' : '--workdir'}. Otherwise, ${fix}`,
   ];
 }

@@ -27,5 +27,5 @@ export function scriptsWithCrlf(entries: readonly ZipEntry[]): string[] {
 
 export const crlfNote = (paths: readonly string[]): string =>
   printable(
-    `a shell misreads the Windows line ends (CRLF) of ${several(paths)}. Save ${paths.length === 1 ? 'it' : 'them'} with LF, for example with dos2unix.`,
+    `a shell misreads the Windows line endings (CRLF) of ${several(paths)}. Save ${paths.length === 1 ? 'it' : 'them'} with LF, for example with dos2unix.`,
   );

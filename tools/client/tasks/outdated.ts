@@ -210,7 +210,7 @@ export async function predecessorNotes(
       ? []
       : ` ${id} has continued ${name}: cancel the new tasks, and submit them with --data task:${id} or --after ${id}.`;
   });
-  const text = `Note: the new tasks cannot start until a retry of ${several(stuck, 3)} is done. A repair under another ID does not count, so name that ID instead.${repairs.slice(0, 3).join('')}`;
+  const text = `Note: the new tasks cannot start until a retry of ${several(stuck, 3)} is done. If you ran a fix under another ID, refer to that ID instead.${repairs.slice(0, 3).join('')}`;
   const waits = stuck.length === 0 ? '' : `${wrap(text, 80).join('\n')}\n`;
   const pipeline = await readPipeline(queue, steps);
   const causes = [...findOutdated(pipeline, new Set())];

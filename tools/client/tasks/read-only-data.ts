@@ -7,7 +7,7 @@ import { readAttribute } from '../cluster/attributes.js';
 import type { Submission } from './submission.js';
 
 const FIX =
-  'If the program rewrites such a file, name only its inputs as data, such as --data data/raw. To follow the links, write "find -L" and "grep -R".';
+  'If the program rewrites such a file, pass only its inputs as data, such as --data data/raw. To follow the links, write "find -L" and "grep -R".';
 
 /** Returns a sentence about the first task that has data in its working folder, or none. */
 export async function readOnlyNotes(

@@ -59,7 +59,7 @@ export async function listOutput(store: QueueStore, task: Run, output: OutputRef
     const uploaded = `${countText(output.files, 'file')} (${showBytes(output.bytes)})`;
     const cause = files.length < output.files ? 'Outputs expire after taskRetention.' : 'Somebody has changed them.';
     throw new AwsFailure(
-      `Task "${task.id}" uploaded ${uploaded}, but ${place} has ${files.length} (${showBytes(bytes)}). ${cause} To run the task again: synkti tasks retry ${task.id} --from-start`,
+      `Task "${task.id}" uploaded ${uploaded}, but ${place} has ${files.length} (${showBytes(bytes)}). ${cause} To run the task again:\n  synkti tasks retry ${task.id} --from-start`,
     );
   }
   return checked({ files, emptyFolders: [], links: new Map() }, place);

@@ -58,7 +58,7 @@ class NoRecordYet extends UserError {
 
   constructor(id: string) {
     super(
-      `Task "${id}" has ended, but no node has written its record yet.\nCheck the nodes, and then try again: synkti status`,
+      `Task "${id}" has ended, but no node has written its record yet.\nCheck the nodes, and then try again:\n  synkti status`,
     );
     this.id = id;
   }
@@ -66,7 +66,7 @@ class NoRecordYet extends UserError {
 
 export const alreadyRetried = (ids: readonly string[]): UserError =>
   new UserError(
-    `Another command has just retried ${several(ids, 3)}.\nThis one has changed nothing. To see the new runs: synkti tasks`,
+    `Another command has just retried ${several(ids, 3)}.\nThis one has changed nothing. To see the new runs:\n  synkti tasks`,
   );
 
 /**
@@ -176,7 +176,7 @@ export async function nextRun(
   const { id, state, spec, lease } = await withKeptSave(store, view);
   if (!isFinal(state)) {
     throw new UserError(
-      `Task "${id}" is ${state}. If it is interrupted, it continues automatically. To start another run, cancel it first: synkti tasks cancel ${id}`,
+      `Task "${id}" is ${state}. If it is interrupted, it continues automatically. To start another run, cancel it first:\n  synkti tasks cancel ${id}`,
     );
   }
   if (state === 'done' && !options.fromStart) {

@@ -20,17 +20,17 @@ function readSaved(folder: string): Record<string, Values | null> {
   return existsSync(path) ? { ...(readJson(path, WHAT) as object) } : {};
 }
 
-/** @throws UserError if a subfolder has the results of other values */
+/** @throws UserError if a subfolder contains results for different sweep values */
 export function refuseOtherValues(folder: string, wanted: ValuesByFolder): void {
   const saved = wanted.size === 0 ? {} : readSaved(folder);
   for (const [name, values] of wanted) {
     const before = saved[name];
     if (before == null || isDeepStrictEqual(before, values) || !existsSync(join(folder, name))) continue;
     const lines = [
-      `${join(folder, name)} has the results of other values.`,
+      `${join(folder, name)} contains results for different sweep values.`,
       `  In the folder: ${valuesText(before)}`,
       `  In this sweep: ${valuesText(values)}`,
-      'Name another folder, or delete that subfolder. To mix the files, add --force.',
+      'Choose another folder, or delete that subfolder. To mix the files, add --force.',
     ];
     throw new UserError(lines.join('\n'));
   }

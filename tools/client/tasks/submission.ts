@@ -12,6 +12,7 @@ import { UserError } from '../../../core/text/user-error.js';
 import { wallMs } from '../../../core/time.js';
 import { MIB } from '../../../core/units.js';
 import { decodeText, WHOLE_LINE } from '../../files/decode.js';
+import { flagError } from './flag-errors.js';
 import { createDataLister, type ListedData } from './local-data.js';
 import { firstGivenFlag, flagWords, lineOfFlags, type TaskFlags } from './task-flags.js';
 import { createPacker, type PackedFolder, type ProjectFiles } from './workdir.js';
@@ -62,7 +63,7 @@ export interface Submitter extends Pick<SubmissionContext, 'reportsLostFiles'> {
 /** Creates the task of `synkti run`. @param word the start of a generated ID. @throws UserError */
 export function projectSubmission(line: object, word: string, project: ProjectFiles, submitter: Submitter): Submission {
   const { isFlags, reportsLostFiles = false } = submitter;
-  const parse = (ctx: SubmissionContext) => [good(taskFrom(line, 'The task', { ...ctx, reportsLostFiles }))];
+  const parse = (ctx: SubmissionContext) => [good(taskFrom(line, 'The task', { ...ctx, reportsLostFiles }), isFlags)];
   return { ...collect(word, Date.now(), parse, isFlags, project), placeOf: () => 'The task' };
 }
 
@@ -132,7 +133,7 @@ export function readSubmission(
   }
   if (extra !== undefined) {
     throw new UserError(
-      `Unexpected argument "${extra}". Enter a command after --, for example: synkti submit -- ${words.map(shellWord).join(' ')}`,
+      `Unexpected argument "${extra}". Enter a command after --, for example:\n  synkti submit -- ${words.map(shellWord).join(' ')}`,
     );
   }
   if (file !== undefined && command !== null) {
@@ -155,11 +156,13 @@ function fromFile(file: string, nowMs: number): Submission {
 function fromCommand(command: readonly string[] | null, flags: TaskFlags, nowMs: number): Submission {
   const { image } = flags;
   if (image === undefined && (command === null || command.length === 0)) {
-    throw new UserError('Enter a file with tasks or a command after --, for example: synkti submit -- python train.py');
+    throw new UserError(
+      'Enter a file with tasks or a command after --, for example:\n  synkti submit -- python train.py',
+    );
   }
   const line = { ...lineOfFlags(flags), ...(image === undefined ? { command } : { args: command ?? [] }) };
   const word = String(image ?? command?.[0] ?? '');
-  const found = collect(word, nowMs, (ctx) => [good(taskFrom(line, 'The task', ctx))], true);
+  const found = collect(word, nowMs, (ctx) => [good(taskFrom(line, 'The task', ctx), true)], true);
   // A value of --env can be a secret, which must not reach a build log.
   const hasEnvValues = [flags.env ?? []].flat().some((variable) => String(variable).includes('='));
   const commandWith = (changes: TaskFlags): string => {
@@ -182,9 +185,9 @@ export function changesText(flags: TaskFlags, changes: TaskFlags): string {
   return `Repeat your command ${parts.flat().join(', and ')}`;
 }
 
-function good<T>(parsed: Result<T>): T {
+function good<T>(parsed: Result<T>, isFlags = false): T {
   if (parsed.ok) return parsed.value;
-  throw new UserError(parsed.error);
+  throw new UserError(isFlags ? flagError(parsed.error) : parsed.error);
 }
 
 /** Enough for 100,000 tasks of a few kB. */
@@ -230,7 +233,7 @@ function readTasksFile(file: string): string {
   const [, interpreter] = INTERPRETERS.find(([ending]) => file.endsWith(ending)) ?? [];
   if (interpreter !== undefined) {
     throw new UserError(
-      `${file} is a program, not a list of tasks. To run it: synkti submit --workdir . -- ${interpreter} ${shellWord(file)}`,
+      `${file} is a program, not a list of tasks. To run it:\n  synkti submit --workdir . -- ${interpreter} ${shellWord(file)}`,
     );
   }
   try {
@@ -245,7 +248,7 @@ function readTasksFile(file: string): string {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT') {
       throw new UserError(
-        `File ${file} not found. To run a command, add -- before it: synkti submit -- ${shellWord(file)}`,
+        `File ${file} not found. To run a command, add -- before it:\n  synkti submit -- ${shellWord(file)}`,
       );
     }
     throw new UserError(`Cannot read ${file}: ${code === 'EISDIR' ? 'it is a folder' : messageOf(error)}.`);

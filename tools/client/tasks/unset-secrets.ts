@@ -18,7 +18,7 @@ export async function refuseUnsetSecrets(session: Session, cluster: string, task
     if (state === null) return;
     if (state === 'set') continue;
     throw new UserError(
-      `Cluster "${cluster}" has no secret ${name}. To set it, run: ${setSecretCommand(cluster, name)}`,
+      `Cluster "${cluster}" has no secret ${name}. To set it, run:\n  ${setSecretCommand(cluster, name)}`,
     );
   }
 }

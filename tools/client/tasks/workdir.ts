@@ -196,7 +196,7 @@ function pack(
   const files = [...selection.files, ...records.filter(({ path, isExcluded }) => !isExcluded && !selected.has(path))];
   if (files.length + added.length === 0)
     return failure(
-      `${folder} contains no files to send (.gitignore and .synktiignore can exclude them, also from the folders above)`,
+      `${folder} contains no files to send (.gitignore and .synktiignore may exclude them, including those in parent folders)`,
     );
   const choices = SACRIFICES.map((gone) => files.filter(({ exception }) => !gone.some((one) => one === exception)));
   const found = choices.find(

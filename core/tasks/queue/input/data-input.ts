@@ -23,7 +23,7 @@ export function resolveData(input: TaskInput, add: AddData | undefined): { data:
   const data = input.data.map((entry, index) => {
     // Nothing would check or renew the objects of such a task at its submission.
     if (localDataOf(entry) !== null)
-      throw new Problem('"data" has the upload of another task. Name the folder instead.');
+      throw new Problem('"data" refers to another task\'s upload. Specify the folder instead.');
     if (!isLocalPath(entry)) return entry;
     if (add === undefined)
       throw new Problem(`"data" must be an S3 URL such as "s3://bucket/prefix", not ${show(entry)}.`);

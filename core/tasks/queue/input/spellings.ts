@@ -63,7 +63,7 @@ function durationNote(field: Field): string | null {
   const read = `the time ${text} means ${hoursText(readDuration(field))}`;
   return days === undefined
     ? `${read}, because it has a decimal point. For ${Number(minutes)} minutes, write ${whole}h${minutes}m.`
-    : `${read}, because it is DAYS-HOURS as in Slurm, and no range. For hours, write ${hours?.replace(':', 'h')}${hours?.includes(':') ? 'm' : 'h'}.`;
+    : `${read}, because it is DAYS-HOURS as in Slurm, not a range. For hours, write ${hours?.replace(':', 'h')}${hours?.includes(':') ? 'm' : 'h'}.`;
 }
 
 function hoursText(ms: number): string {
@@ -86,12 +86,12 @@ function findSlip(values: readonly string[]): string | null {
   if (values.some((value, at) => /^0\d+$/.test(value) && /^-?(0|[1-9]\d{0,2})$/.test(values[at - 1] ?? ''))) {
     return `${listed}, because each comma starts a value. Write numbers as 0.01 or 1000`;
   }
-  if (new Set(values).size < values.length) return 'a value twice, so some tasks are equal';
+  if (new Set(values).size < values.length) return 'a value twice, so some tasks are identical';
   const isRange = values.length === 1 ? RANGE.test(first) : values.some((value) => /^(\.\.\.?|…)$/.test(value));
-  if (isRange) return `${listed}. A sweep takes no ranges, so list each value`;
+  if (isRange) return `${listed}. Ranges are not expanded, so list each value`;
   if (values.length > 1) return null;
   if (/[\s,;|]/.test(first)) return `${listed}. Separate values by commas, or in a file as the entries of a list`;
-  return /[*?]/.test(first) ? `${listed}. A sweep takes no patterns, so list each value` : null;
+  return /[*?]/.test(first) ? `${listed}. Wildcards are not expanded, so list each value` : null;
 }
 
 /** Matches `1-5`, `1..5`, `{1..5}`, `0.1:0.5:0.1`, and `range(5)`. */
@@ -126,7 +126,9 @@ function folderNote(option: 'output' | 'checkpoint', folder = ''): string | null
 function dataNote(url: string): string | null {
   if (isLocalPath(url)) return null;
   if (/,(s3:\/\/|task:)/.test(url)) return `the data ${show(url)} is one prefix. For several, repeat --data.`;
-  return url.includes('*') ? `the data ${show(url)} is a prefix with the character *, and no pattern.` : null;
+  return url.includes('*')
+    ? `the data ${show(url)} is read as a literal prefix, because wildcards are not expanded.`
+    : null;
 }
 
 function commandNote(command: readonly string[]): string | null {

@@ -78,7 +78,7 @@ export const readSecrets = (field: Field): Readonly<Record<string, string>> =>
       if (typeof json === 'string' && parseSecret(json) !== null) return [name, json];
       // The user may have pasted the secret itself, so the message does not repeat the value.
       throw new Problem(
-        `${field.name}.${name} must be ${SECRET_FORM}. To use a value, store it with "synkti secrets set ${name}", and write --secret ${name}, or null in a task file.`,
+        `${field.name}.${name} must be ${SECRET_FORM}. To pass a value, use --secret ${name} (or null in a task file) after storing it:\n  synkti secrets set ${name}`,
       );
     }),
   );

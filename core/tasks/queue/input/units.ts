@@ -79,7 +79,7 @@ export function readPointInTime(field: Field, nowMs: WallMs): WallMs {
     throw field.wrong('a time with its zone such as "2026-11-24T10:00Z", or a duration from now such as "12h"');
   }
   if (isTimestamp && !isCalendarDate(json.slice(0, 10))) {
-    throw new Problem(`${field.name} ${show(json)} is not a date, because this month is shorter.`);
+    throw new Problem(`${field.name} ${show(json)} is not a date, because that month has fewer days.`);
   }
   return wallMs(ms);
 }

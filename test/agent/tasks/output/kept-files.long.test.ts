@@ -50,7 +50,7 @@ describe.concurrent('a task that fails', () => {
       .expect(contents(folder))
       .toEqual({ 'a/ck/latest/state': '1\n', 'a/ck/step/state': '1\n', 'out/.part': 'half\n' });
     context.expect(kept).toMatchObject([{ emptyFolders: ['a/ck/empty'], leftOut: [{ paths: ['out/pipe'] }] }]);
-    await context.expect(get('output')).rejects.toThrow(/that it left: synkti tasks get job --failed$/);
+    await context.expect(get('output')).rejects.toThrow(/that it left:\n {2}synkti tasks get job --failed$/);
   });
 
   it.for(['.', 'ck'])(
@@ -80,7 +80,7 @@ describe.concurrent('a task that is done', () => {
     context.expect(lease?.state).toBe('done');
     context.expect(await files('kept files')).toEqual({ 'outputs/model': 'w\n' });
     context.expect(await cluster.bucket.text(notesKey({ id: 'job', run: 1 }, 1))).toBe('');
-    await context.expect(get('output')).rejects.toThrow(/that it left: synkti tasks get job --kept$/);
+    await context.expect(get('output')).rejects.toThrow(/that it left:\n {2}synkti tasks get job --kept$/);
   });
 
   it('has credentials in its output, whose deletion leaves the rest complete', async (context) => {

@@ -39,23 +39,39 @@ it.each([
   [`'It needs a cluster from "synkti up".'`, false],
 ])('judges %s', (line, loses) => expect(literalsOf(line).some(losesFlags)).toBe(loses));
 
+const messages = FOLDERS.flatMap((folder) => readdirSync(folder, { recursive: true }).map((one) => `${folder}/${one}`))
+  .filter((path) => path.endsWith('.ts') && !ELSEWHERE.test(path))
+  .flatMap((path) =>
+    readFileSync(path, 'utf8')
+      .split('\n')
+      .filter((line) => line.includes('synkti ') && !/^\s*(\/?\*|\/\/)/.test(line))
+      .flatMap(literalsOf)
+      .filter((text) => new RegExp(NAME).test(text) && !MENTIONS.test(text))
+      .map((text) => ({ path, text })),
+  );
+
 it('completes every command that a message suggests', () => {
-  const messages = FOLDERS.flatMap((folder) =>
-    readdirSync(folder, { recursive: true }).map((one) => `${folder}/${one}`),
-  )
-    .filter((path) => path.endsWith('.ts') && !ELSEWHERE.test(path))
-    .flatMap((path) =>
-      readFileSync(path, 'utf8')
-        .split('\n')
-        .filter((line) => line.includes('synkti ') && !/^\s*(\/?\*|\/\/)/.test(line))
-        .flatMap(literalsOf)
-        .filter((text) => new RegExp(NAME).test(text) && !MENTIONS.test(text))
-        .map((text) => ({ path, text })),
-    );
   expect(messages.length).toBeGreaterThan(150);
   const advice = 'Put a command on its own line, after two spaces. If you only mention it, use double quotes.';
   expect(
     messages.filter(({ text }) => losesFlags(text)),
     advice,
   ).toEqual([]);
+});
+
+const FOR_JOBS = /^(aws\/tasks|core\/tasks\/queue\/input|tools\/(cli|client)\/(run|tasks|secrets|local))\//;
+/** These are also values in JSON, or lines on stdout that scripts may read. */
+const SINGLE_LINES = [
+  'X has just ended or was withdrawn. To check, run: synkti tasks show X\n',
+  'X: synkti tasks get X',
+  'X To see it: synkti tasks show X',
+  ' To wait for it: synkti tasks follow X',
+  'Task "X" kept no files, because X. Upgrade the cluster, and run: synkti tasks retry X --from-start',
+  'X To cancel this one: synkti tasks cancel X',
+];
+
+it('gives each command in a message about jobs a line of its own', () => {
+  const inline = new RegExp(`[^\\s|] +${NAME}`);
+  const found = messages.filter(({ path, text }) => FOR_JOBS.test(path) && inline.test(text));
+  expect(found.map(({ text }) => text).sort()).toEqual(SINGLE_LINES.toSorted());
 });

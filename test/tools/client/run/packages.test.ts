@@ -66,8 +66,8 @@ it.each([
   [{}, { active: true, requirements: [], isFlags: false }, 'active and packages'],
   [{}, { hasSetup: true, extra: ['a'] }, '--setup and --extra'],
   [{}, { with: ['../lib'] }, 'needs ../lib'],
-  [{}, { with: ['apt:gcc'] }, 'names no package'],
-  [{}, { with: ['git+https://secret@example.com/x'] }, /^(?!.*secret).*login/s],
+  [{}, { with: ['apt:gcc'] }, 'does not specify a package'],
+  [{}, { with: ['git+https://secret@example.com/x'] }, /^(?!.*secret).*credentials/s],
 ])('refuses case %#', async (files, wanted, text) => {
   await expect(planned(files, wanted)).rejects.toThrow(text);
 });
@@ -76,7 +76,7 @@ it.each([
   ['["six==1.4"]', 'has six 1.5'],
   ['["six", "unrelated"]', 'lacks unrelated'],
   ['["six[fast]"]', 'lacks six[fast]'],
-  ['["six @ git+https://example.com/six"]', 'another place'],
+  ['["six @ git+https://example.com/six"]', 'a different source'],
   ['["six"]\n[tool.uv]\nconstraint-dependencies = ["six<1"]', 'requires <1'],
   ['["six>=1"]', 'from uv.lock'],
   ['["six==1.4"]\n[tool.uv]\noverride-dependencies = ["six==1.5"]', 'from uv.lock'],
@@ -153,7 +153,7 @@ const INSTALLED = {
 it.each([
   ['six==1.15', '', /^$/],
   ['six==1.16', '', /gets six 1.16 \(you have 1.15.0\).*--active/],
-  ['six', '', /may get another version of six/],
+  ['six', '', /may get a different version of six/],
   ['pandas==2', 'import six, os\ntry:\n  import rare', /^$/],
   ['pandas==2', 'from lib import b', /imports rare, .*--active/],
 ])('compares %s and %j with the active environment', async (line, code, pattern) => {

@@ -124,7 +124,7 @@ it.each([
   ['', { suspend: true }, false],
   ['', {}, false],
 ])('tells whether %j with %j lacks a marker', async (code, fields, isNamed) => {
-  expect((await plan({ 'a.py': code }, { fields })).notes.includes('mark its saves')).toBe(isNamed);
+  expect((await plan({ 'a.py': code }, { fields })).notes.includes('mark its checkpoints')).toBe(isNamed);
 });
 
 it.each([
@@ -228,7 +228,7 @@ it('leaves out a link to credentials, and what Git ignores outside .gitignore', 
 it('names the packages of a folder above, and an absolute path to a new file', async () => {
   const { folder } = await plan({ 'pyproject.toml': PYPROJECT, 'sub/b.py': '' });
   const { notes } = await plan({}, { folder: `${folder}/sub`, command: ['b.py', `${folder}/sub/o.txt`] });
-  expect(notes).toMatch(/pyproject.toml lies outside.*does not have .*o\.txt/);
+  expect(notes).toMatch(/pyproject.toml is outside.*does not have .*o\.txt/);
 });
 
 it('names the dependencies that a lock file lacks', async () => {
@@ -236,5 +236,5 @@ it('names the dependencies that a lock file lacks', async () => {
     'pyproject.toml': `${PYPROJECT}dependencies = ["A_b>1", "six"]`,
     'poetry.lock': '[[package]]\nname = "a-b"',
   });
-  expect(notes).toContain('poetry.lock lacks six of');
+  expect(notes).toContain('poetry.lock is missing six from');
 });

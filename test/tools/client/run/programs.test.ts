@@ -82,7 +82,7 @@ it('names the variables of the shell that the program would miss', async () => {
     Makefile: '$(RATE) $(GIVEN) $(PATH)',
   });
   const notes = [...(await planRun({ folder, command: ['a.py'], fields: { env: { GIVEN: '2' } } })).submission.notes];
-  expect(notes).toEqual([expect.stringContaining('may read: DO_NOT_TRACK, RATE, SEED. ')]);
+  expect(notes).toEqual([expect.stringContaining('not passed to the task: DO_NOT_TRACK, RATE, SEED. ')]);
 });
 
 it.each([

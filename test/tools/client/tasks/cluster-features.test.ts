@@ -48,7 +48,7 @@ it('says after a rollback how a task with chunks can run, and does not doubt the
   const plain = submissionOf([{ id: 'a', command: ['a'], checkpoint: 'ck' }]).tasks;
   const chunked = plain.map((task) => withChunks(task, true));
   expect((await check('b,r,s,features=cpus', chunked))?.problem).toMatch(
-    /0\.6\.0 or later.*tasks retry a --from-start$/,
+    /0\.6\.0 or later.*\n {2}synkti tasks retry a --from-start$/,
   );
   expect(await check(DENIED, chunked)).toBeNull();
 });

@@ -150,7 +150,7 @@ describe('the output of a task', () => {
     const before = { same: 'same', model: 'old', mine: 'mine' };
     for (const [name, text] of Object.entries(before)) writeFileSync(join(folder, name), text);
     await expect(get('train')).rejects.toEqual(
-      new UserError(`${folder} has other versions of model. To replace them, add --force, or name another folder.`),
+      new UserError(`${folder} has other versions of model. To replace them, add --force, or choose another folder.`),
     );
     expect(contents()).toEqual(before);
     expect(await get('train', { force: true })).toMatchObject({ files: 3, unchanged: 1 });

@@ -46,7 +46,7 @@ it('names the files that differ, and the same command with an unused ID', async 
   Removed: gone
 A retry would run the old files. To run the new files, use another ID:
   synkti submit --wait --id edit-v3 --workdir ${workdir} -- true
-A later step must name edit-v3 in --after and --data.`);
+Later steps must use edit-v3 in --after and --data.`);
   archive = undefined;
   expect(await submit()).toContain('Different: files in the working folder');
 });
@@ -85,7 +85,7 @@ it('prints no value of --env, and names the flags to change instead', async () =
   expect(text).not.toContain('hunter2');
   expect(text).toContain(`
   Repeat your command with --id s-v2 --continue s
-If your change makes that work wrong, start from the beginning:
+If your change invalidates that work, start from the beginning:
   Repeat your command with --id s-v2, and without --continue
 `);
 });
@@ -111,7 +111,7 @@ it('says that the new ID still reads the old step before it, and names its newer
     (await refusal(readSubmission([], ['true'], { id: 'b', data: ['task:a'], workdir })))?.replaceAll('\n', ' ');
   expect(await submit()).toContain('still uses the old results of a. If your edit belongs to an earlier step');
   await cluster.submit({ id: 'a-v2' }, { id: 'a-v3' });
-  expect(await submit()).toContain('still uses the old results of a. For the newer results, name a-v3 instead.');
+  expect(await submit()).toContain('still uses the old results of a. For the newer results, use a-v3 instead.');
 });
 
 it('finds the edited task of a file behind an unchanged one', async () => {

@@ -60,10 +60,10 @@ it('names the likely input first, once for all tasks, and not the folders that t
   const task = { command: ['true'], workdir: root, checkpoint: 'ckpt', output: 'out' };
   const [note, ...others] = submissionOf([task, task]).notes;
   expect(note).toMatch(
-    /^the task may read raw data\/, which is not sent.*do not send it.*"data": ".*Also decide on build\/\.$/,
+    /^the task may read raw data\/, which is not sent.*do not send it.*"data": ".*The same applies to build\/\.$/,
   );
   expect(others).toEqual([]);
-  expect(noteOf()).toContain('name a checkpoint with --checkpoint');
+  expect(noteOf()).toContain('specify a checkpoint folder with --checkpoint');
   expect(noteOf()).toContain(`--data '${root}/raw data'`);
 });
 

@@ -109,7 +109,7 @@ it(
     closed = /^$/;
     expect(denied).toMatchObject({ code: 2, out: '' });
     expect(denied.err).toMatch(
-      /^synkti: These credentials may not call s3:PutObject on arn:aws:s3:::synkti-web\/tasks\/open\/\S+-d\.1\. .* Result: no tasks were submitted\. 1 task was withdrawn from the queue\.\n$/,
+      /^synkti: These credentials may not call s3:PutObject on arn:aws:s3:::synkti-web\/tasks\/open\/\S+-d\.1\. .*\nResult: no tasks were submitted\. 1 task was withdrawn from the queue\.\n$/,
     );
     expect(open()).toEqual(before);
   },

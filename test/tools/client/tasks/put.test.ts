@@ -176,7 +176,7 @@ describe('ids', () => {
     const { tasks } = await queueReader(queue, 60_000).read();
     expect(() => refuseUsed([specOf('a')], tasks, 'training')).toThrow('Task "a" is already waiting. Use another ID');
     expect(() => refuseUsed([specOf('b'), specOf('a')], tasks, 'training')).toThrow(
-      'Task "b" (and 1 more with IDs in use) already ended (done). Use another ID, or run the task again with: synkti tasks retry b',
+      'Task "b" (and 1 more with IDs in use) already ended (done). Use another ID, or run the task again with:\n  synkti tasks retry b',
     );
     expect(() => refuseUsed([specOf('b')], tasks, 'training')).toThrow('synkti tasks retry b --from-start');
     expect(() => refuseUsed([specOf('c')], tasks, 'training')).not.toThrow();

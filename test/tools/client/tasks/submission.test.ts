@@ -121,14 +121,18 @@ describe('a command line', () => {
       ['x'],
       '--checkpoint-interval requires --checkpoint',
     ],
-    ['a size that is none', { memory: '4 gigs' }, ['x'], 'The task: "memory" must be a size'],
-    ['half a retry', { retries: '1.5' }, ['x'], 'The task: "retries" must be a whole number from 0 to 100, not "1.5".'],
-    ['a time limit without a unit', { timeLimit: '10' }, ['x'], '"timeLimit" must be a duration'],
+    ['a size that is none', { memory: '4 gigs' }, ['x'], '--memory must be a size'],
+    ['a value that equals a key', { retries: 'data' }, ['x'], 'from 0 to 100, not "data".'],
+    ['a flag that needs another', { setup: 'make' }, ['x'], '--setup requires --workdir,'],
+    ['a deadline alone', { deadline: '2h' }, ['x'], 'The task has a "deadline" but no'],
+    ['a wrong interval', { checkpoint: 'c', checkpointInterval: 'x' }, ['x'], '--checkpoint-interval must be'],
+    ['half a retry', { retries: '1.5' }, ['x'], '--retries must be a whole number from 0 to 100, not "1.5".'],
+    ['a time limit without a unit', { timeLimit: '10' }, ['x'], '--time-limit must be a duration'],
     ['a variable without a name', { env: ['=A'] }, ['x'], 'Invalid --env "=A". Use NAME or NAME=VALUE.'],
     ['a variable that is not set', { env: ['NOT_SET_HERE'] }, ['x'], 'the variable NOT_SET_HERE is not set here'],
     ['a secret without a name', { secret: ['ml/token'] }, ['x'], '--secret requires the NAME of a variable'],
-    ['a folder that does not exist', { workdir: '/no/such' }, ['x'], '"workdir": /no/such does not exist'],
-    ['a strange id', { id: 'Träin' }, ['x'], '"id" must be at most 63 lowercase letters'],
+    ['a folder that does not exist', { workdir: '/no/such' }, ['x'], 'Cannot send the folder: /no/such does not exist'],
+    ['a strange id', { id: 'Träin' }, ['x'], '--id must be at most 63 lowercase letters'],
     ['a folder that leads out', { checkpoint: '../x' }, ['x'], "leaves the task's working folder"],
     ['a deadline that is past', { deadline: '2020-01-01T00:00Z', expected: '1h' }, ['x'], 'is in the past'],
   ])('reports %s in one sentence', (_, flags, words, complaint) => {
@@ -153,10 +157,10 @@ describe('a file', () => {
   });
 
   it('reports a missing or unreadable file', () => {
-    expect(() => readSubmission(['train'], null, {})).toThrow('add -- before it: synkti submit -- train');
+    expect(() => readSubmission(['train'], null, {})).toThrow('add -- before it:\n  synkti submit -- train');
     expect(() => readSubmission(['my file $(id)'], null, {})).toThrow("synkti submit -- 'my file $(id)'");
     expect(() => readSubmission(['train.py'], null, {})).toThrow(
-      'To run it: synkti submit --workdir . -- python train.py',
+      'To run it:\n  synkti submit --workdir . -- python train.py',
     );
     expect(() => readSubmission([folder], null, {})).toThrow(': it is a folder.');
     expect(() => readSubmission(['a', 'b'], null, {})).toThrow('Unexpected argument "b". Enter a command after --');

@@ -23,7 +23,8 @@ export function checkData({ name, folder }: Pick<SettingsFile, 'name' | 'folder'
     new UserError(
       `${subject} ${reason}.\nA project's settings cannot send that. If you want to send it, add --data ${shellWord(path)}`,
     );
-  if (!existsSync(path)) throw new UserError(`${subject} does not exist. Create it, or name other data with --data.`);
+  if (!existsSync(path))
+    throw new UserError(`${subject} does not exist. Create it, or specify other data with --data.`);
   const real = realpathSync(path);
   if (real === folder) throw refusal('is the whole project, including its ignored files');
   if (!isInside(resolve(path), folder) || !isInside(real, folder)) throw refusal('is outside the project');

@@ -19,7 +19,7 @@ export const ALLOWED_KEYS: readonly string[] = [
 export const REFUSED_KEYS: ReadonlyMap<string, string> = new Map(
   Object.entries({
     'cluster local profile region endpoint': 'choose where your tasks run',
-    'id continue from-start after results-from attach': 'name tasks',
+    'id continue from-start after results-from attach': 'refer to specific tasks',
     'each array': 'start a sweep',
     'project workdir': 'choose the folder that is sent',
     active: "read your shell's environment",

@@ -158,7 +158,7 @@ export function fromEnvironment(folder: Folder, environment: Environment, replac
       ...(left.length === 0
         ? []
         : [
-            `a node cannot install ${several(left, 20)}. If the task needs one, send its folder with --project. Or put that folder or its wheel into the project, and name that with --with.`,
+            `a node cannot install ${several(left, 20)}. If the task needs one, send its folder with --project. Or put that folder or its wheel into the project, and pass its path to --with.`,
           ]),
       ...(suffixed.length === 0
         ? []

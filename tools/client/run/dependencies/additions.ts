@@ -25,7 +25,7 @@ export function readAdditions({ root, directory }: Project, values: readonly str
   )) {
     if (withoutCredentials(value) !== value) {
       throw new UserError(
-        'A URL of --with has a login, which all who can read the task would see.\nPut the wheel into the project, and name its path.',
+        'A --with URL contains credentials, which anyone who can read the task would see.\nPut the wheel into the project, and specify its path.',
       );
     }
     const [, name = '', written, extras = ''] = LOCAL.exec(value) ?? [];
@@ -38,7 +38,7 @@ export function readAdditions({ root, directory }: Project, values: readonly str
     } else if (REMOTE.test(value)) pip.push(value);
     else
       throw new UserError(
-        `--with ${value} names no package.\nUse a form such as numpy, numpy==2.1.0, ./lib, or conda:ffmpeg=7.`,
+        `--with ${value} does not specify a package.\nUse a form such as numpy, numpy==2.1.0, ./lib, or conda:ffmpeg=7.`,
       );
   }
   return { pip, conda, paths };

@@ -71,9 +71,9 @@ export function versionNotes(
   }
   const parts = [
     ...(different.length === 0 ? [] : [`gets ${several(different, 8)}`]),
-    ...(open.length === 0 ? [] : [`may get another version of ${several(open)}`]),
+    ...(open.length === 0 ? [] : [`may get a different version of ${several(open)}`]),
   ];
-  return parts.length === 0 ? [] : [`the task ${parts.join(', and ')}. For your versions, ${activeAdvice}.`];
+  return parts.length === 0 ? [] : [`the task ${parts.join(', and ')}. To use your versions, ${activeAdvice}.`];
 }
 
 const isIn = (environment: Environment | null, module: string): boolean =>
@@ -99,7 +99,7 @@ export function unlistedNotes(
   { source, environment, isFlags, activeAdvice }: Compared,
 ): string[] {
   if (modules.length === 0) return [];
-  const problem = `${script} imports ${several(modules)}, which ${source === null ? 'no sent file lists' : `the task may not get from ${source.name}`}.`;
+  const problem = `${script} imports ${several(modules)}, which ${source === null ? 'no uploaded dependency file lists' : `the task may not get from ${source.name}`}.`;
   if (modules.every((one) => isIn(environment, one)))
     return [`${problem} To install the packages of your environment, ${activeAdvice}.`];
   const names = modules.flatMap((module) => requirementFor(module) ?? []);

@@ -35,7 +35,7 @@ export function condaStep(named: readonly string[], specs: readonly string[]): C
 }
 
 export const adaptedNote = (name: string): string =>
-  `if the builds or system libraries of ${name} do not exist for the node, it takes others, and says so in the log of its setup.`;
+  `if the builds or system libraries of ${name} are not available for the node, it installs alternatives and reports that in the setup log.`;
 
 /** To conda, `numpy=1.26` allows each 1.26.x. */
 function asRequirement(spec: string): string {
@@ -58,19 +58,21 @@ function fromLists(
   const kept = (all: string[]): string[] => all.filter((one) => !foreign.includes(one));
   const hasIndex = lines.some((line) => line.startsWith('-'));
   const notes =
-    foreign.length === 0 ? [] : [`left out, because they are not for Linux: ${several(foreign.map(condaName), 20)}.`];
+    foreign.length === 0
+      ? []
+      : [`these packages are skipped, because they are not for Linux: ${several(foreign.map(condaName), 20)}.`];
   // An export names each package of pip by its version, wherever it came from.
   const ofExport = (line: string): string => {
     if (!isExport || !/^[\w.-]+==\S+$/.test(line)) return line;
     if (ownName(folder) === packageName(line)) return '-e .';
     if (hasIndex || !line.includes('+')) return line;
-    notes.push(`the task gets the build of PyPI for ${line}.`);
+    notes.push(`the task gets the PyPI build of ${line}.`);
     return publicVersion(line);
   };
   const ofPip = fromRequirements(folder, selected, file, kept(lines).map(ofExport).join('\n'));
   const conda = { ...condaStep(named, kept(specs)), isExport };
   if (!named.includes('conda-forge'))
-    notes.push(`conda-forge takes the place of the channel "defaults" for ${ofPip.name}.`);
+    notes.push(`conda-forge is used instead of the channel "defaults" for ${ofPip.name}.`);
   if (isExport) notes.push(adaptedNote(ofPip.name));
   return {
     ...ofPip,

@@ -44,7 +44,7 @@ export function fromPoetryLock(folder: Folder, selected: Selected, file: string)
     notes:
       missing.length === 0
         ? []
-        : [`${name} lacks ${missing.join(', ')} of pyproject.toml. To update it, run: poetry lock`],
+        : [`${name} is missing ${missing.join(', ')} from pyproject.toml. To update it, run: poetry lock`],
     installsProject: true,
     namesOurWheel: others.length < all.length,
   };

@@ -122,7 +122,7 @@ export function unusedNotes(found: Found, script: string | undefined): string[] 
     ...(others.length === 0
       ? []
       : [
-          `not used for packages: ${several(others)}. To use a list of pip or conda, copy it to requirements.txt or environment.yml in this folder.`,
+          `not used for packages: ${several(others)}. To install from a pip or conda package list, copy it to requirements.txt or environment.yml in this folder.`,
         ]),
     ...(source === null ? outerNotes(project) : []),
   ];
@@ -149,7 +149,9 @@ function ignoredNotes(folder: Folder): string[] {
     existsSync(join(folder.project.root, path)),
   );
   if (first === undefined || folder.project.has(first)) return [];
-  return [`${first} is ignored, so it gives no packages. To use it, add the line !/${first} to .synktiignore.`];
+  return [
+    `${first} is ignored, so its packages are not installed. To use it, add the line !/${first} to .synktiignore.`,
+  ];
 }
 
 /** Names the file of a project around this folder. The search ends with the Git repository. */
@@ -157,7 +159,7 @@ function outerNotes({ root }: Project): string[] {
   for (let at = root; at !== dirname(at) && !existsSync(join(at, '.git')); at = dirname(at)) {
     const file = PACKAGE_FILES.map((name) => join(dirname(at), name)).find((path) => existsSync(path));
     if (file !== undefined)
-      return [`${file} lies outside this folder. To install its packages, name its folder with --project.`];
+      return [`${file} is outside this folder. To install its packages, send its folder with --project.`];
   }
   return [];
 }

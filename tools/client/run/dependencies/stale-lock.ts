@@ -92,7 +92,9 @@ export function differences(
       ];
     }
     const isMoved = placesOf(requirement, pyproject).some((place) => locked.every((entry) => hasMoved(place, entry)));
-    return isMoved ? [{ text: `takes ${name} from another place than pyproject.toml`, isCertain: !hasMarker }] : [];
+    return isMoved
+      ? [{ text: `takes ${name} from a different source than pyproject.toml`, isCertain: !hasMarker }]
+      : [];
   }
   // uv does not read the tables of Poetry.
   const ofUv = { ...pyproject, tool: { uv: tableAt(pyproject, 'tool.uv') } };

@@ -119,7 +119,8 @@ export function fromUvLock(folder: Folder, selected: Selected, file: string): So
   const all = listAt(lock, 'package');
   const own = all.find((entry) => nameOf(entry) === nameOf(pyproject.project));
   const stale = (text: string): string => `${name} ${text}. To update it, run: uv lock`;
-  if (own === undefined && up !== '.') throw new UserError(stale(`lacks the member ${nameOf(pyproject.project)}`));
+  if (own === undefined && up !== '.')
+    throw new UserError(stale(`is missing the workspace member ${nameOf(pyproject.project)}`));
   const defaults = defaultGroups(pyproject);
   const withDefaults = { extra: selected.extra, group: [...selected.group, ...defaults] };
   // The root of a workspace need not be a package, and then stands for all members.
@@ -192,6 +193,6 @@ export function fromUvLock(folder: Folder, selected: Selected, file: string): So
       ),
     },
     lacksWorkspace: true,
-    notes: [...source.notes, ...(outside.length === 0 ? [] : [`the task lacks ${unsent}`])],
+    notes: [...source.notes, ...(outside.length === 0 ? [] : [`the task will not have ${unsent}`])],
   };
 }

@@ -34,7 +34,10 @@ const missingVariable: Rule = ({ tail, env, task }) => {
   const cause = `The task does not get the variables of your shell, such as ${name}.`;
   if (!/TOKEN|KEY|SECRET|PASS|CREDENTIAL/.test(name) && !/:\/\/.*@/.test(env[name]))
     return { cause, changes: { env: [name] } };
-  return { cause: `${cause} Add --secret ${name} after you have stored it: synkti secrets set ${name}`, changes: null };
+  return {
+    cause: `${cause} Add --secret ${name} after you have stored it:\n  synkti secrets set ${name}`,
+    changes: null,
+  };
 };
 
 /** boto3, the AWS CLI, s3fs, and pyarrow. */

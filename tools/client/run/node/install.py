@@ -43,7 +43,7 @@ OTHER_PYTHONS = ["3.14", "3.13", "3.12", "3.11", "3.10", "3.9", "3.8"]
 CAUSES = {
     r"No space left": "The disk is full. Reserve more with --disk.",
     r"Git executable not found|Python\.h: No such|(gcc|g\+\+|cc|c\+\+)'?( failed)?: (No such file|(command )?not found)": (
-        "The node lacks Git, a compiler, or Python's headers. Run `synkti up` again, or set systemPackages in"
+        "The node is missing Git, a compiler, or Python's headers. Repeat your up command, or set systemPackages in"
         " Workload.tasks. With --local, install them on this machine."
     ),
     r"Git operation failed|401 Unauthorized|403 Forbidden": (
@@ -222,13 +222,13 @@ async def solve_conda(conda: dict[str, Any]) -> Any:
             support = [one for one in listed if CONDA_SUPPORT.fullmatch(conda_name(one))]
             any_patch = [re.sub(r"^(?:.*::)?python==?(\d+\.\d+)\.\d+$", r"python=\1", one) for one in listed]
             if listed != [without_build(one) for one in listed]:
-                print("Note: the listed builds do not fit this node, so it takes others of the same versions.", flush=True)
+                print("Note: the listed builds do not fit this node, so it uses other builds of the same versions.", flush=True)
                 listed = [without_build(one) for one in listed]
             elif support:
                 print("Note: the node chooses its own system libraries, in place of:", *support, flush=True)
                 listed = [one for one in listed if one not in support]
             elif listed != any_patch and "python" in str(error):
-                print("Note: the node takes another patch release of Python.", flush=True)
+                print("Note: the node uses a different patch release of Python.", flush=True)
                 listed = any_patch
             else:
                 raise
@@ -254,7 +254,7 @@ def check_python(python: Path, allowed: str) -> None:
     if not SpecifierSet(allowed).contains(version, prereleases=True):
         sys.exit(
             f"The project needs Python {allowed}, but the node has {version}.\n"
-            "Choose another with `synkti up --python`, or with `python` in Workload.tasks.\n"
+            "Choose another with the --python flag of up, or with `python` in Workload.tasks.\n"
             "With --local, activate an environment that has it."
         )
 

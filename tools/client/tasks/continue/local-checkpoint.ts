@@ -69,7 +69,7 @@ export function fromBeginning(
   if (packed === undefined || files.length === 0) {
     const advice = 'command' in step ? `${goal}:\n  ${step.command}` : `${goal}, ${step.edit}.`;
     const isWhole = packed !== undefined && folderOf(task) === '.';
-    return isWhole ? `${advice}\nFirst delete what a local run has written, or the task resumes from that.` : advice;
+    return isWhole ? `${advice}\nFirst delete any files from a local run, or the task will resume from them.` : advice;
   }
   // The file may lack its last line end.
   const ignore = `  printf '\\n%s\\n' ${shellWord(ignoreRule(task))} >> ${shellWord(join(packed.folder, '.synktiignore'))}`;

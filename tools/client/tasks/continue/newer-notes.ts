@@ -131,13 +131,15 @@ export async function successorNotes({ store, reader }: Queue, tasks: readonly T
     const smaller = newer.get(name)?.find((one) => one.id === id && one.lacks.length > 0);
     if (smaller !== undefined) {
       return paragraph(
-        `Note: ${several(ids, 3)} still ${waits} for ${name}. A successor of ${id} would not get ${lackText(smaller)}. If it needs all outputs, continue ${name} with all its tasks.`,
+        `Note: ${several(ids, 3)} still ${waits} for ${name}. A task that depends on ${id} would not get ${lackText(smaller)}. If it needs all outputs, continue ${name} with all its tasks.`,
       );
     }
     const text = `Note: ${id} has continued ${name}, but ${several(ids, 3)} still ${waits} for ${name}. Cancel ${it}, and submit ${it} under a new ID, with --data task:${id} or --after ${id}:`;
     return id === undefined ? '' : `${paragraph(text)}  synkti tasks cancel ${ids.join(' ')}\n`;
   });
-  return notes.join('') + (waiting.size > MAX_NOTES ? 'More tasks wait for old IDs. To list them: synkti tasks\n' : '');
+  return (
+    notes.join('') + (waiting.size > MAX_NOTES ? 'More tasks wait for old IDs. To list them:\n  synkti tasks\n' : '')
+  );
 }
 
 /**
@@ -155,7 +157,7 @@ export async function spareSources(
     views.some(({ state, lease }) => state !== 'done' && lease?.checkpoint == null);
   const needed = new Set(newer.flatMap(([name, all]) => (all.some(lacksCopy) ? name : [])));
   const noteOn = ([name, all]: (typeof newer)[number]): string =>
-    paragraph(`Note: ${newerText(name, all)} A retry of ${name} gets neither its files nor its work.`);
+    paragraph(`Note: ${newerText(name, all)} A retry of ${name} does not use those newer files or that work.`);
   return {
     runs: runs.map(({ keepsResume: _, ...run }) =>
       run.resume !== null && needed.has(names.get(run.id) ?? '') ? { ...run, keepsResume: true } : run,

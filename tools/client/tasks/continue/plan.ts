@@ -174,7 +174,7 @@ function dataNote({ data }: TaskSpec, origins: readonly Origin[]): string[] {
   if (changed.length === 0) return [];
   const times = changed.every(({ isLocal }) => isLocal)
     ? ''
-    : ' Data from S3 or from a task keeps its own times, so a tool such as make can keep outdated results. To drop the saved work, submit with a new ID and --from-start.';
+    : ' Data from S3 or from a task keeps its original modification times, so a tool such as make can keep outdated results. To drop the saved work, submit with a new ID and --from-start.';
   return [`The saved work was done with another version of ${several(changed.map(({ path }) => path))}.${times}`];
 }
 

@@ -75,7 +75,7 @@ export function refuseUnsuitable(request: Request, old: readonly TaskView[]): vo
       : `"${name}" ${stateText(first.state)}`;
     throw refusal(
       `Cannot continue, because ${what}.`,
-      `To wait for the end:\n  synkti tasks follow ${name}`,
+      `To wait until it ends:\n  synkti tasks follow ${name}`,
       ...wrap(`${cancelCost(open)} To cancel:`, 80),
       `  synkti tasks cancel ${name}`,
       'Then repeat your command.',
@@ -111,7 +111,7 @@ export async function refuseUnusable(bucket: Bucket, request: Request, origins: 
   for (const { spec } of origins) {
     if (spec.suspend === true) {
       throw refusal(
-        `"${spec.id}" has saved an image of "suspend". It holds the old program in its memory, so it cannot take new files.`,
+        `"${spec.id}" was saved with "suspend". Its saved memory contains the old program, so it cannot use new files.`,
         `To continue the old program:\n  synkti tasks retry ${request.name}`,
         withoutCheckpoints(request),
       );
@@ -141,7 +141,7 @@ export async function refuseUnusable(bucket: Bucket, request: Request, origins: 
       `Both you and the task "${id}" have changed ${printable(several(conflicts, 10))}.`,
       ...wrap("To continue, undo your change, or put the task's version in its place. To download that version:", 80),
       `  synkti tasks get ${run === 1 ? id : `${id}.${run}`} ${id}-checkpoint --checkpoint`,
-      'Your version needs a new start.',
+      'To use your version, you must start over.',
       withoutCheckpoints(request),
     );
   });

@@ -80,7 +80,8 @@ class LiveDownload {
       return null;
     };
     while (!isFinal(copied.task.state)) {
-      if (isStuck(copied.task)) throw new UserError(`Task "${id}" cannot start. To see why: synkti tasks show ${id}`);
+      if (isStuck(copied.task))
+        throw new UserError(`Task "${id}" cannot start. To see why:\n  synkti tasks show ${id}`);
       await this.#followExecution().catch(tolerate);
       await pause(RETRY_MS, signal);
       if (signal.aborted) return;
@@ -94,7 +95,7 @@ class LiveDownload {
       const what = copied.isCurrent ? `without ${this.#options.path}` : 'before its files could be copied';
       throw new UserError(`Task "${id}" has ended ${what}.${filesAdvice(copied.task)}`);
     }
-    if (!copied.isCurrent) this.#note(`The copy may lack the last changes of the task.${filesAdvice(copied.task)}`);
+    if (!copied.isCurrent) this.#note(`The copy may be missing the task's last changes.${filesAdvice(copied.task)}`);
   }
 
   async #followExecution(): Promise<void> {
@@ -106,7 +107,7 @@ class LiveDownload {
     const { reason, why } = await this.#ask(execution);
     if (reason === 'done') this.#finishedToken = fencingToken;
     else if (!this.#queue.signal.aborted)
-      this.#note(`The copy pauses, because ${why}.\nIt goes on by itself while the task runs.`);
+      this.#note(`Copying is paused, because ${why}.\nIt resumes automatically while the task is running.`);
   }
 
   async #ask(execution: Execution): Promise<End> {

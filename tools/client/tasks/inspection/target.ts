@@ -25,11 +25,11 @@ export async function openInspection(
       up === null
         ? 'Add this option in its app, and deploy it with Synkti 0.7 or later:\n  Workload.tasks({ inspection: true })'
         : `To update it, run:\n  ${up}`;
-    throw new UserError(`Cluster "${cluster}" does not allow looking into its tasks.\n${way}`);
+    throw new UserError(`Cluster "${cluster}" does not have task inspection enabled.\n${way}`);
   }
   if (!(await mayInspect(place))) {
     throw new UserError(
-      `You may not look into the tasks of "${cluster}".\nIts app must allow that for your role:\n  cluster.grantInspectTasks(role)`,
+      `You do not have permission to inspect the tasks of "${cluster}".\nIts app must allow that for your role:\n  cluster.grantInspectTasks(role)`,
     );
   }
   return { cluster, store, reader, signal, client: await session.client('s3') };
@@ -47,7 +47,7 @@ export async function findOpenTask(queue: TaskQueue, name: string): Promise<Task
   const { tasks } = await findTasks(queue, [name]);
   const task = tasks.find(({ state }) => state === 'running') ?? (tasks[0] as TaskView);
   if (name !== task.id && name !== task.key) {
-    throw new UserError(`"${name}" is an array. Name one of its tasks, such as ${task.id}.`);
+    throw new UserError(`"${name}" is an array. Specify one of its tasks, such as ${task.id}.`);
   }
   if (isFinal(task.state))
     throw new UserError(`Task "${task.id}" ${stateText(task.state)}, so it no longer runs.${filesAdvice(task)}`);
@@ -67,8 +67,8 @@ export async function executionOf(
   { id, run, state, lease }: TaskView,
 ): Promise<Execution | string> {
   if (state !== 'running' || lease?.holder == null)
-    return `Task "${id}" is waiting. To see why: synkti tasks show ${id}`;
+    return `Task "${id}" is waiting. To see why:\n  synkti tasks show ${id}`;
   if (await nodeCan(store, lease.holder, 'inspection'))
     return { id, run, fencingToken: lease.fencingToken, instanceId: lease.holder };
-  return `Task "${id}" runs on ${lease.holder}, which is older than the cluster's\noption "inspection". You can look into it once it has moved to a newer node.`;
+  return `Task "${id}" runs on ${lease.holder}, which is older than the cluster's\noption "inspection". You can inspect it once it has moved to a newer node.`;
 }

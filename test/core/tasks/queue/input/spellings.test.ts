@@ -54,7 +54,7 @@ it('takes --cpus 2.0 and --after a,b', () => {
 });
 
 it.each<[Record<string, unknown>, string]>([
-  [{ timeLimit: '10:00' }, '"timeLimit" "10:00" can mean 10m, as in Slurm, or 10h. Write 10m or 10h.'],
+  [{ timeLimit: '10:00' }, '--time-limit "10:00" can mean 10m, as in Slurm, or 10h. Write 10m or 10h.'],
   [{ expected: '1:30' }, 'Write 1m30s or 1h30m.'],
   [{ timeLimit: '00:00:00' }, 'above 0'],
   // For Slurm, this deadline is a time of day.
@@ -75,7 +75,7 @@ it.each<[Record<string, unknown>, string]>([
   [{ array: '001-100' }, 'without leading zeros: 1, 2, 3 and 97 more'],
   [
     { expected: '2-3' },
-    'the time 2-3 means 51h, because it is DAYS-HOURS as in Slurm, and no range. For hours, write 3h.',
+    'the time 2-3 means 51h, because it is DAYS-HOURS as in Slurm, not a range. For hours, write 3h.',
   ],
   [{ timeLimit: '1-1:30' }, 'means 25h30m'],
   [{ checkpoint: 'c', checkpointInterval: '5-10' }, 'means 130h'],
@@ -91,16 +91,16 @@ it.each<[Record<string, unknown>, string]>([
   [{ each: ['N=1\n2\n3'] }, 'Separate values'],
   [{ each: ['N=1,000,5,000'] }, 'each comma starts a value'],
   [{ each: ['LR=0,05'] }, 'each comma starts a value'],
-  [{ each: ['N=1:5'] }, 'no ranges'],
-  [{ each: ['N=1,2,...,9'] }, 'no ranges'],
-  [{ each: ['FILE=data/*.csv'] }, 'no patterns'],
+  [{ each: ['N=1:5'] }, 'Ranges are not expanded'],
+  [{ each: ['N=1,2,...,9'] }, 'Ranges are not expanded'],
+  [{ each: ['FILE=data/*.csv'] }, 'Wildcards are not expanded'],
   [{ env: ['A=hunter2,B=2'] }, 'the value of A includes "B=" and what follows.'],
   [{ output: 'model,logs' }, 'is one folder with exactly this name'],
   [{ output: '*.png/' }, 'is one folder with exactly this name'],
   [{ checkpoint: 'none' }, 'For no checkpoint, leave out the option.'],
   [{ checkpoint: '10m' }, 'use --checkpoint-interval'],
   [{ data: ['s3://bucket/a,s3://bucket/b'] }, 'is one prefix'],
-  [{ data: ['s3://bucket/*.csv'] }, 'no pattern'],
+  [{ data: ['s3://bucket/*.csv'] }, 'literal prefix'],
 ])('accepts %j, and says how it reads that', (flags, note) => {
   expect([...submit(flags).notes]).toEqual([expect.stringContaining(note)]);
 });
