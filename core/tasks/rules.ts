@@ -55,7 +55,7 @@ export function violatedRule(task: TaskSpec, rules: TaskRules, bucket?: string):
       producerOf(url) === null && localDataOf(url) === null && !allowedPrefixes.some((prefix) => isUnder(url, prefix)),
   );
   if (forbiddenUrl === undefined) return null;
-  return `needs the data ${forbiddenUrl}, which the cluster does not offer to tasks. Add its bucket to dataBuckets in Workload.tasks`;
+  return `needs the data ${forbiddenUrl}, which the cluster does not offer to tasks. Add its bucket to dataBuckets in Workload.tasks, or to --read-bucket if up created the cluster`;
 }
 
 const isUnder = (url: string, prefix: string): boolean =>

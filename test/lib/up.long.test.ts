@@ -180,7 +180,9 @@ it('notices a task or a deployment that arrives while it prepares', async () => 
 it('warns of a task that arrives while it prepares, if the change would strand it', async () => {
   await deploy({ ...SMALL, readBuckets: ['data'] });
   await runUp({ readBucket: 'none' }, { meanwhile: () => submit(['s3://data/a']) });
-  expect(printed.stdout).toMatch(/data \(will be removed\)[\s\S]*in the meantime[\s\S]*no new node could run train/);
+  expect(printed.stdout).toMatch(
+    /data \(will be removed\)\nThis deletes the role[\s\S]*in the meantime[\s\S]*no new node could run train/,
+  );
 });
 
 it("keeps a team's settings, and never moves a cluster", async () => {

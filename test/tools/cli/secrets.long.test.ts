@@ -84,6 +84,7 @@ describe('the commands', () => {
     ['secrets --cluster web set BAD', 'planted', 'does not run tasks'],
     ['secrets delete BAD', '', 'has no secret BAD'],
     ['submit --secret BAD -- true', '', 'synkti secrets set BAD --cluster train'],
+    ['submit -- true', '', 'synkti secrets set INDEX --cluster train'],
     ['submit --secret BAD=planted -- true', '', 'must be the ARN'],
     ['submit --secret sk-planted -- true', '', 'requires the NAME'],
   ])('refuse case %#: %s', async (command, input, text) => {
@@ -97,6 +98,10 @@ describe('the commands', () => {
     const { code, err } = await synkti('secrets set EARLY --cluster trian', 'planted');
     expect([code, emulator.secrets.read('synkti/trian/tasks/EARLY').SecretString]).toEqual([0, 'planted']);
     expect(err).toMatch(/no cluster "trian".*exist: train.*synkti up --cluster trian --secret EARLY\n/s);
+  });
+
+  it('say that only the cluster can give a secret to an installation', async () => {
+    expect((await synkti('secrets set PIP_INDEX_URL', 'x')).err).toContain('while dependencies are installed');
   });
 
   it('warn if every task needs the deleted secret', async () => {

@@ -102,7 +102,7 @@ const set: Work = async (session, flags, words) => {
       ? `Replaced the secret ${name} of cluster ${cluster}.\nRunning tasks keep the old value.\n`
       : `Stored the secret ${name} for cluster ${cluster}.\nTo give it to a task, submit the task with --secret ${name}\n`,
   );
-  if (spec !== null) return;
+  if (spec !== null) return void writeError(session.suggest(await noteIfForInstaller(session, spec, name)));
   const others = await listClusters(session).catch(() => []);
   const existing = others.length === 0 ? '' : `\nThese clusters exist: ${several(others, 10)}.`;
   const secrets = [
@@ -132,6 +132,16 @@ async function findOrName(
       `${error.message}\nTo store a secret for a cluster that you will create later, add --cluster ${DEFAULT_NAME}, or the name that it will have.`,
     );
   }
+}
+
+/** A task's own secret does not reach pip or uv, which would then silently install from the public index. */
+async function noteIfForInstaller(session: CommandSession, spec: Spec, name: string): Promise<string> {
+  const shared = Object.keys(tasksOf(spec).secrets ?? {});
+  if (!/^(PIP|UV|POETRY)_/.test(name) || shared.includes(name) || session.local) return '';
+  const command = (await originOf({ session, spec })).upCommand({ secrets: [...shared, name].sort() });
+  const advice =
+    command === null ? 'add it to the secrets of Workload.tasks.' : `give it to the whole cluster:\n  ${command}`;
+  return `Note: a task's own secrets are not available while dependencies are installed.\nTo use this one for that, ${advice}\n`;
 }
 
 /** Returns a warning if all tasks get this secret, because none of them can start without it. */

@@ -1,6 +1,7 @@
 /** The flags of `synkti up` and `synkti down`. */
 import type { Command } from 'commander';
 import { DEFAULT_NAME, DEFAULTS, NODE_PYTHONS } from '../../client/up/settings.js';
+import { refuseSpacedList } from '../../client/up/team-settings.js';
 import { addSessionOptions, withCluster } from '../flags.js';
 import type { DownFlags } from './down.js';
 import type { UpFlags } from './up.js';
@@ -73,6 +74,7 @@ export function register(program: Command): void {
   addCommonOptions(up)
     .addHelpText('after', UP_EXAMPLES)
     .action(async (cluster: string | undefined, flags: UpFlags) => {
+      refuseSpacedList(program.args);
       process.exitCode = await (await import('./up.js')).up(withCluster(cluster, flags));
     });
 

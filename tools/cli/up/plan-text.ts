@@ -90,6 +90,9 @@ function teamLines({ action, before, after }: UpPlan): string[] {
       ? []
       : ['Nodes can also read the buckets, to download --data. Access to a bucket includes its KMS keys.']),
     ...(hasTaskRole(after) || after.secrets.length > 0 ? ['Everyone who can submit a task gets this access.'] : []),
+    ...(hasTaskRole(former) && !hasTaskRole(after)
+      ? ['This deletes the role of the tasks. If you grant access again later, the new role has a different ARN.']
+      : []),
     ...(LIST_HEADS.some(([name]) => after[name].length > 0 && removed(name).length > 0)
       ? ['A flag replaces its whole list. To keep an entry, include it in the flag.']
       : []),

@@ -115,7 +115,7 @@ export async function checkTasks(
     const named = new Set(members);
     basis = known.tasks.filter(({ id }) => named.has(id));
   }
-  await refuseUnsetSecrets(session, name, tasks);
+  await refuseUnsetSecrets(session, spec, tasks);
   // A cluster that sets the option has the feature, so this needs no check, and no permission for it.
   tasks = tasks.map((task) => withChunks(task, offersChunks(spec)));
   tasks = await withLabels(tasks, folders);

@@ -12,7 +12,6 @@ import type { Session } from '../account/session.js';
 import { readAttribute } from '../cluster/attributes.js';
 import { candidatesFor, GPU_MODELS, sizeOf, typeHolds } from './instance-types.js';
 import { NODE_PYTHONS, type UpSettings, upCommand } from './settings.js';
-import type { UpRecord } from './stack.js';
 
 /** The stacks of `up` add this item to the attributes of the cluster. A deployment of another app removes it. */
 const UP_ATTRIBUTE = 'up';
@@ -21,7 +20,7 @@ const READ_ATTRIBUTE = 'readBuckets';
 /** The advice for a task that names no model prefers this one, which many Regions have. */
 const USUAL_MODEL = 'L4';
 
-export const upAttributes = ({ release, readBuckets }: UpRecord): string =>
+export const upAttributes = ({ release, readBuckets }: UpSettings & { readonly release: string }): string =>
   `,${UP_ATTRIBUTE}=${release}${readBuckets.length === 0 ? '' : `,${READ_ATTRIBUTE}=${readBuckets.join(' ')}`}`;
 
 export const dataBucketsOf = ({ data }: TaskSpec): string[] =>
@@ -66,7 +65,9 @@ export async function adviceWithoutApp(cluster: OpenCluster, task: TaskSpec, pro
       return `needs data from s3://${lacking[0]}, but the local cluster cannot read S3.\nDownload the files, and pass their directory to --data.`;
     }
     const advice =
-      task.gpuModels === undefined ? 'request less, or leave out the option' : 'use --gpus 1 without a model';
+      task.gpuModels === undefined || /\bdisk\b/.test(problem)
+        ? 'request less, or leave out the option'
+        : 'use --gpus 1 without a model';
     return `${problem.replace(/\. [A-Z].*/s, '.')}\nThe local cluster is this machine: ${advice}.`;
   }
   if (!(await originOf(cluster)).isFromUp) return problem;

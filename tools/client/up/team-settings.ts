@@ -121,6 +121,17 @@ export function readList(name: ListName, text: string, cluster: string): readonl
   return items;
 }
 
+/** In `up --read-bucket a b`, the second bucket would become the name of a new cluster. @throws UserError */
+export function refuseSpacedList(words: readonly string[]): void {
+  const split = words.flatMap((word) => /^(--[a-z-]+)=(.*)/s.exec(word)?.slice(1) ?? word);
+  for (const { flag } of Object.values(LIST_RULES)) {
+    if (!split.some((word, index) => word === flag && /^[^-]/.test(split[index + 2] ?? ''))) continue;
+    throw new UserError(
+      `Separate the values of ${flag} with commas instead of spaces.\nIf the last word is the name of the cluster, pass it with --cluster.`,
+    );
+  }
+}
+
 /** IAM ignores the case of a key. */
 function refuseRepeatedKeys(tags: readonly string[]): void {
   const keys = tags.map((tag) => splitTag(tag)[0].toLowerCase());

@@ -159,7 +159,7 @@ function readSubfolder(field: Field): string {
   const folder = field.text(/^/, "a folder in the task's working folder");
   if (/^s3:\/\//i.test(folder)) {
     throw new Problem(
-      `${field.name} must be a directory of the task, but ${show(folder)} is an S3 URL. To save results in your own bucket, let the task upload them. See "Upload a program's results to S3" in docs/s3-to-s3.md.`,
+      `${field.name} must be a directory of the task, but ${show(folder)} is an S3 URL. To save results in your own bucket, give the cluster access with --write-bucket, and let the task upload them. See "Upload a program's results to S3" in docs/s3-to-s3.md.`,
     );
   }
   const trimmed = folder.replace(/^(\.\/)+/, '').replace(/\/+$/, '');

@@ -100,6 +100,7 @@ describe('roomOf', () => {
       allowed: { memoryMiB: null, types: Array(2).fill(expect.objectContaining({ vCpus: 2, memoryMiB: 8_192 })) },
       launchable: { gpuModels: [], maxDiskGiB: 0 },
       processes: true,
+      variables: [],
       source: 'the largest of its 2 instance types',
     });
   });

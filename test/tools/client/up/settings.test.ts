@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import { namedSettings, type SettingFlags, upCommand } from '../../../../tools/client/up/settings.js';
+import { refuseSpacedList } from '../../../../tools/client/up/team-settings.js';
 
 const buckets = (count: number) => Array.from({ length: count }, (_, index) => `data${index}`).join();
 
@@ -33,3 +34,9 @@ it.each<[SettingFlags, string | RegExp]>([
   [{ secret: 'TOKEN=planted' }, /^(?!.*planted).*secrets set NAME --cluster lab$/s],
   [{ secret: 'SYNKTI_PYTHON' }, 'cannot start with SYNKTI_'],
 ])('refuses %j', (flags, message) => expect(() => namedSettings(flags, 'lab')).toThrow(message));
+
+it('does not take the second value of a list for the name of a cluster', () => {
+  const check = (line: string) => () => refuseSpacedList(line.split(' '));
+  for (const line of ['up --read-bucket a b', 'up --secret=A b -y']) expect(check(line)).toThrow('with commas');
+  for (const line of ['up lab --tag a=b', 'up --tag=a=b -y lab', 'up --gpus L4 lab']) expect(check(line)).not.toThrow();
+});

@@ -47,8 +47,9 @@ CAUSES = {
         " Workload.tasks. With --local, install them on this machine."
     ),
     r"Git operation failed|401 Unauthorized|403 Forbidden": (
-        "The node cannot fetch a package, and has none of your logins. For a private index, give the cluster its password"
-        " with the --secret flag of up (see docs/up.md). Otherwise, put the wheel into the project, and list that path."
+        "The node was denied access to a package, and does not have your logins. For a private index, store the current"
+        " password as a secret, and pass that to the --secret flag of up (see docs/up.md). Otherwise, put the wheel into"
+        " the project, and list that path."
     ),
     r"dns error|error sending request|invalid peer certificate|NewConnectionError|CERTIFICATE_VERIFY": (
         "The node cannot reach the package index. Check its route to the internet, and the settings of pip."
@@ -102,6 +103,11 @@ def explain(steps: dict[str, Any], command: list[str | Path], said: str) -> str:
     for pattern, cause in CAUSES.items():
         if re.search(pattern, said):
             return cause
+    if "not found in the package registry" in said and "PIP_INDEX_URL" in os.environ:
+        return (
+            "A package does not exist in the index of PIP_INDEX_URL, which replaces PyPI. Check its name, or use"
+            f" PIP_EXTRA_INDEX_URL instead to search both.\n{steps['wayOut']}"
+        )
     if "No solution found" in said:
         return f"The listed versions contradict each other, or do not exist for this node.\n{steps['wayOut']}"
     return f"{package or 'A package'} cannot be built or installed on this node.\n{steps['wayOut']}"
