@@ -67,7 +67,15 @@ it('shows open tasks as canceled only once their cluster is known to be gone', a
 
 it('explains what a bucket cannot do', async () => {
   await deleteCluster();
-  expect((await stored()).out).toMatch(/^The bucket \S+ has no tasks/);
+  expect((await stored()).out).toMatch(/^The bucket \S+ has no tasks, and no sign/);
+  await lab.bucket.store.announce();
+  expect((await stored()).out).toContain('records expire');
+  for (const line of ['tasks list --cluster training', 'run --attach a']) {
+    expect(await lab.synkti(...line.split(' '))).toMatchObject({
+      code: 2,
+      said: expect.stringContaining('--bucket NAME'),
+    });
+  }
   for (const [words, text] of [
     ['cancel a', 'needs a cluster'],
     ['clean', 'needs a cluster'],

@@ -30,7 +30,7 @@ const listed = async (line: string): Promise<{ id: string }[]> =>
   JSON.parse((await type(`tasks list ${line} --json`)).out).tasks;
 const idsOf = async (line: string) => (await listed(line)).map(({ id }) => id).join(' ');
 
-it('takes settings from the flags, then from the continued task, then from the project', async () => {
+it('continues with the settings that the old task got from the project, and takes no new ones', async () => {
   lab.startNode();
   const toml = 'data = "data"\ncheckpoint = "ck"\nenv = { A = "old", B = "old" }';
   lab.write({ 'synkti.toml': toml, 'data/a': 'x', 'a.sh': `echo $A $B $C $(cat data/a); : > ck/a; ${MARK}; exit 3` });
@@ -40,8 +40,8 @@ it('takes settings from the flags, then from the continued task, then from the p
   lab.write({ 'synkti.toml': 'env = { A = "new", B = "new", C = "new" }' });
   await lab.settle();
   const second = await run('--id b --continue a --env B=flag');
-  expect(second.out).toBe('old flag new x\n');
-  expect(second.said).toContain('Overridden in job/synkti.toml: --env A, --env B');
+  expect(second.out).toBe('old flag x\n');
+  expect(second.said).toContain('job/synkti.toml is not used with --continue');
   lab.write({ 'data/.env': '' });
   expect((await run('--continue b')).said).toContain('may be private: .env');
 });
@@ -56,6 +56,11 @@ it('names the file of an invalid value, and keeps a rehearsal from reading the s
   lab.write({ 'synkti.toml': 'secret = "TOKEN"\ngpus = 1\ncheckpoint = "ck"' });
   expect((await run('--rehearse --dry-run a.sh')).said).toContain('add --secret TOKEN');
   expect((await run('--rehearse --dry-run --secret TOKEN a.sh')).said).toMatch(/resume from ck.*cannot honor --gpus 1/);
+});
+
+it('notes a --detach after the program', async () => {
+  lab.write({ 'a.py': '' });
+  expect((await run('--dry-run a.py --detach')).said).toContain('a.py gets --detach');
 });
 
 it('attaches without the project, before and after the end', async () => {
@@ -112,6 +117,9 @@ it('labels tasks without making a repeated submission different', async () => {
   }
   expect((await type('tasks --mine')).said).toContain(`bob@example.com ${second.slice(0, 8)}-dirty`);
   expect((await type('tasks')).said).not.toContain('USER');
+  vi.stubEnv('COLUMNS', '50');
+  expect((await type('tasks list t --sort user')).said).toContain('USER');
+  vi.stubEnv('COLUMNS', undefined);
   expect((await type('tasks show s')).said).toContain('User ada@example.com bob@example.com');
   expect((await type('tasks show t')).said).toContain(`${second}, with uncommitted changes`);
   expect((await type('tasks cancel t --mine')).code).toBe(2);

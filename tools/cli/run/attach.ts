@@ -10,6 +10,7 @@ import type { Accepted } from '../../client/tasks/submit.js';
 import { ALL_FLAGS, firstGivenFlag, type TaskFlags } from '../../client/tasks/task-flags.js';
 import type { ClusterFlags } from '../flags.js';
 import type { CommandSession } from '../session.js';
+import { suggestBucket } from '../tasks/history.js';
 import { submittedJson } from '../tasks/submit.js';
 import { writeError, writeOut } from '../terminal.js';
 import { finish } from './finish.js';
@@ -30,7 +31,9 @@ export function checkAttachFlags(words: readonly string[], flags: TaskFlags): vo
 
 /** @returns the exit code. @throws UserError, AwsFailure */
 export async function attach(session: CommandSession, id: string, flags: ClusterFlags): Promise<number> {
-  const cluster = await openCluster(flags, session, { needsSize: false });
+  const cluster = await openCluster(flags, session, { needsSize: false }).catch((error: unknown) =>
+    suggestBucket(session, error),
+  );
   const queue = { cluster: cluster.name, ...(await cluster.tasks()) };
   const { tasks: views } = await findTasks(queue, [id]);
   const first = views[0] as TaskView;

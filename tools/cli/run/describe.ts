@@ -21,7 +21,8 @@ function writeRows(rows: Rows): void {
 
 function settingsRows(defaults: Defaults | null): Rows {
   if (defaults === null) return {};
-  const { source, used, overridden } = defaults;
+  const { source, used, overridden, isContinued } = defaults;
+  if (isContinued) return { Settings: printable(`${source} is not used with --continue`) };
   return {
     ...(used.length > 0 && { Settings: printable(`from ${source}: ${used.join(', ')}`) }),
     ...(overridden.length > 0 && { Overridden: `in ${source}: ${overridden.join(', ')}` }),

@@ -11,7 +11,7 @@ import { UserError } from '../../../core/text/user-error.js';
 import { pathWith } from '../../client/local/machine.js';
 import { callersPython } from '../../client/local/python.js';
 import { userVariables } from '../../client/local/settings.js';
-import { type Defaults, readDefaults, withDefaultFlags } from '../../client/run/defaults/apply.js';
+import { applyDefaults, type Defaults } from '../../client/run/defaults/apply.js';
 import { diagnose } from '../../client/run/diagnosis/diagnose.js';
 import { textsAt } from '../../client/run/own-package.js';
 import type { RunPlan } from '../../client/run/plan.js';
@@ -47,9 +47,9 @@ const OUTCOMES = {
 
 /** @returns the exit code. @throws UserError */
 export async function rehearse(command: readonly string[], given: RehearseFlags): Promise<number> {
-  const defaults = readDefaults(lineOfFlags(given, true), note);
+  const { flags: all, defaults } = applyDefaults(given, note);
   refuseShellSecrets(defaults);
-  const { flags, notes } = rehearsedFlags(withDefaultFlags(given, defaults));
+  const { flags, notes } = rehearsedFlags(all);
   const typed = { command, kept: [], flags: given };
   const request = { command, fields: lineOfFlags(flags, true), folder: String(flags.workdir ?? '.') };
   const plan = await planCommand(typed, request, defaults);

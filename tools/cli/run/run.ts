@@ -4,13 +4,14 @@ import { roomOf } from '../../../aws/tasks/room.js';
 import { isLocalPath } from '../../../core/tasks/queue/data/data-urls.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { type Cluster, openCluster } from '../../client/cluster/open.js';
-import { readDefaults, withDefaultFields } from '../../client/run/defaults/apply.js';
+import { applyDefaults } from '../../client/run/defaults/apply.js';
 import { checkData } from '../../client/run/defaults/data.js';
+import { isUnmet } from '../../client/run/defaults/unmet.js';
 import { textsAt } from '../../client/run/own-package.js';
 import { projectRoot } from '../../client/run/project.js';
 import { otherPythonNotes, refuseExcludedPython } from '../../client/run/python-version.js';
 import { prepareResults } from '../../client/run/results.js';
-import { type Inherited, readInherited, type Settings, withSettings } from '../../client/run/settings.js';
+import { type Inherited, readInherited, withSettings } from '../../client/run/settings.js';
 import type { Submission } from '../../client/tasks/submission.js';
 import { checkTasks } from '../../client/tasks/submit.js';
 import { ALL_OPTIONS, lineOfFlags, type TaskFlags } from '../../client/tasks/task-flags.js';
@@ -24,6 +25,7 @@ import { commandWith, droppedText, failureText, forecastText } from './advice.js
 import { attach, checkAttachFlags, writeDetached } from './attach.js';
 import { note, planCommand, settingsJson, writePlan } from './describe.js';
 import { finish } from './finish.js';
+import { acceptNoneAfterSwitches } from './switches.js';
 
 const EXAMPLES = `  # Run on this machine, without an AWS account.
   synkti run --local train.py --lr 0.1
@@ -47,7 +49,8 @@ script's inline metadata, uv.lock, poetry.lock, environment.yml,
 requirements.txt, pyproject.toml.
 
 To avoid repeating flags, put lines such as memory = "16GiB" in synkti.toml, or
-under [tool.synkti] in pyproject.toml. Flags override these settings.
+under [tool.synkti] in pyproject.toml. Flags override these settings, and the
+value none drops one, as in --memory none.
 
 Exit codes: the program's own exit code; 1 the task ended without one, or its
 cluster was deleted; 2 invalid arguments; 130 you stopped waiting (Ctrl-C).
@@ -110,6 +113,7 @@ export function register(program: Command): void {
     .option('--task-limit <time>', 'With --rehearse, the time limit for each run (default: 15m for the first).');
   // `run` waits by default, but it takes each flag of `submit`.
   command.addOption(command.createOption('--wait').hideHelp());
+  acceptNoneAfterSwitches(command);
   startWithExamples(addClusterOptions(addTaskOptions(command, HELP, ALL_OPTIONS)), EXAMPLES)
     .addHelpText('after', NOTES)
     .action(async (words: readonly string[], flags: RunFlags) => {
@@ -132,15 +136,23 @@ export function register(program: Command): void {
         throw new UserError('--exclude needs --rehearse. To keep files from being sent, list them in .synktiignore.');
       if (flags.taskLimit !== undefined)
         throw new UserError('--task-limit needs --rehearse. To limit a task, use --time-limit.');
-      const named = { command: words, fields: lineOfFlags(flags, true) };
-      process.exitCode = await withSession(flags, (session) => run(session, named, flags), { submits: true });
+      // This reports mistakes in the flags and the settings before a cluster is started or contacted.
+      lineOfFlags(applyDefaults(flags, () => {}).flags, true);
+      process.exitCode = await withSession(flags, (session) => run(session, words, flags), { submits: true });
     });
 }
 
 /** @returns the exit code. @throws UserError, AwsFailure */
-async function run(session: CommandSession, named: Settings, flags: RunFlags): Promise<number> {
+async function run(session: CommandSession, command: readonly string[], flags: RunFlags): Promise<number> {
   const cluster = await openCluster(flags, session, { needsSize: false });
   const queue = async () => ({ cluster: cluster.name, ...(await cluster.tasks()) });
+  const room = await roomOf(session, cluster.spec);
+  const { flags: all, defaults } = applyDefaults(
+    flags,
+    note,
+    (option, setting) => session.local !== undefined && isUnmet(option, setting, cluster.spec, room),
+  );
+  const named = { command, fields: lineOfFlags(all, true) };
   const settings: Inherited =
     flags.continue === undefined ? { ...named, kept: [] } : await readInherited(await queue(), flags.continue, named);
   const folder = String(settings.fields.workdir ?? '.');
@@ -157,20 +169,13 @@ async function run(session: CommandSession, named: Settings, flags: RunFlags): P
     };
     for (const path of textsAt(settings.fields, 'data').filter(isLocalPath)) checkData(origin, path);
   }
-  const defaults = readDefaults(settings.fields, note);
-  const fields = withDefaultFields(settings.fields, defaults);
   const hasProjectData = defaults?.flags.data !== undefined || settings.hasProjectData;
   const typed = { ...settings, flags };
-  const plan = await planCommand(
-    typed,
-    { ...settings, fields, folder, queue },
-    defaults,
-    await roomOf(session, cluster.spec),
-  );
+  const plan = await planCommand(typed, { ...settings, folder, queue }, defaults, room);
   if (plan.requiredPython !== undefined) await refuseExcludedPython(cluster, plan.requiredPython);
   const submission: Submission = {
     ...plan.submission,
-    tasks: [withSettings(plan.task, { ...fields, hasProjectData }, root)],
+    tasks: [withSettings(plan.task, { ...settings.fields, hasProjectData }, root)],
     commandWith: (changes) => commandWith(typed, changes),
   };
   writePlan(plan, placeText(cluster), named.command, defaults, settings.kept);

@@ -1,6 +1,7 @@
 /** `synkti tasks --bucket`: reads tasks after their cluster has been deleted. */
 import { wrap } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
+import { NoSuchCluster } from '../../client/cluster/open.js';
 import { ClusterDeleted } from '../../client/tasks/deleted-cluster.js';
 import { openBucket, readBucketName } from '../../client/tasks/kept-bucket.js';
 import type { ClusterFlags } from '../flags.js';
@@ -42,6 +43,15 @@ export function historyCommands({ region, suggest }: CommandSession, bucket: str
 export async function openRecords(session: CommandSession, bucket: string): Promise<Records> {
   const onNote = (text: string): void => writeError(`${wrap(`Note: ${text}`, 80).join('\n')}\n`);
   return { session, ...(await openBucket(session, readBucketName(bucket), onNote)) };
+}
+
+/** @throws the error, with advice on `--bucket` if it says that the cluster does not exist */
+export function suggestBucket({ local }: CommandSession, error: unknown): never {
+  if (local || !(error instanceof NoSuchCluster)) throw error;
+  throw new UserError(
+    `${error.message}\nIf the cluster was deleted, you can still read its tasks from its bucket: use\n"tasks list", "show", "logs", or "get" with --bucket NAME instead of --cluster.`,
+    { cause: error },
+  );
 }
 
 /** Ends a command whose cluster was deleted while it waited. @returns the exit code. @throws any other error */

@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import type { QueueReader, Snapshot } from '../../../aws/tasks/reader.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import { countText } from '../../../core/text/format.js';
+import { emptyBucketText } from '../../client/tasks/kept-bucket.js';
 import { currentUser, type Labels, readLabels } from '../../client/tasks/labels.js';
 import { type FindOptions, findTasks } from '../../client/tasks/named-tasks.js';
 import { type ResultRow, readResultRows } from '../../client/tasks/results.js';
@@ -75,7 +76,7 @@ export async function list(place: Records, ids: readonly string[], flags: ListFl
   } else if (mine && tasks.length === 0) {
     writeOut(`Found no tasks that ${selection?.user} has submitted.\n`);
   } else if (named === null && all.length === 0 && place.spec === null) {
-    writeOut(`The bucket ${store.bucket} has no tasks. By default, their records expire after 90 days.\n`);
+    writeOut(`${await emptyBucketText(store)}\n`);
   } else if (named === null || tasks.length > 0) {
     const rows = sort === undefined || listsAll ? tasks : unfolded(tasks);
     const [table, unfoldsSweeps] = [[{ tasks: rows, nowMs }, rows.filter(isShown), listsAll] as const, named !== null];

@@ -66,7 +66,7 @@ interface ListOptions {
   readonly results?: ReadonlyMap<string, ResultRow>;
   /** The labels by `id.run`. Without them, the table has no columns for the user and the commit. */
   readonly labels?: ReadonlyMap<string, Labels> | undefined;
-  /** This field of the results comes first, so that a narrow table keeps it. */
+  /** A narrow table keeps this column. If it is a field of the results, it comes before the other fields. */
   readonly firstField?: string | undefined;
   /** A table with results leaves out columns to stay within this width. */
   readonly width?: number;

@@ -26,9 +26,10 @@ export function withResultColumns(
   const isTooWide = (): boolean =>
     [...others, ...added].reduce((sum, cells) => sum + widthOf(cells) + GAP, -GAP) > width;
   const uniform = labels.filter((cells) => new Set(cells.slice(1)).size === 1).map(([head]) => head);
-  const needsRoom = names.length > 0 || labels.length > uniform.length;
+  const sorted = firstField?.toUpperCase();
+  const needsRoom = names.length > 0 || labels.some(([head]) => !uniform.includes(head) || head === sorted);
   for (const head of [...uniform, ...(needsRoom ? DISPENSABLE : [])])
-    if (isTooWide()) others = others.filter((cells) => cells[0] !== head || isNeeded(cells));
+    if (isTooWide() && head !== sorted) others = others.filter((cells) => cells[0] !== head || isNeeded(cells));
   while (added.length > 1 && isTooWide()) added.pop();
   const shown = [...others, ...added];
   return { rows: rows.map((_, at) => shown.map((cells) => cells[at] ?? '')), omitted: names.slice(added.length) };

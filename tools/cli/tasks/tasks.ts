@@ -36,7 +36,14 @@ import { carriedLines, endText, follow, notDoneText } from './follow.js';
 import { followLog } from './follow-log.js';
 import { type GetFlags, get } from './get.js';
 import { checkLiveFlags, getLive } from './get-live.js';
-import { BUCKET_OPTION, type BucketFlags, checkBucketFlags, openRecords, reportDeletion } from './history.js';
+import {
+  BUCKET_OPTION,
+  type BucketFlags,
+  checkBucketFlags,
+  openRecords,
+  reportDeletion,
+  suggestBucket,
+} from './history.js';
 import { jsonLines } from './json-lines.js';
 import { readStates } from './list.js';
 import { addListOptions, finding, type ListFlags, list, look } from './list-command.js';
@@ -202,7 +209,9 @@ const act =
       if (flags.bucket !== undefined && inBucket !== undefined) {
         return inBucket(await openRecords(session, flags.bucket), command.args, flags);
       }
-      const cluster = await openCluster(flags, session, { needsSize: false });
+      const cluster = await openCluster(flags, session, { needsSize: false }).catch((error: unknown) =>
+        suggestBucket(session, error),
+      );
       return await work(
         { session, cluster: cluster.name, spec: cluster.spec, ...(await cluster.tasks()) },
         command.args,

@@ -59,6 +59,8 @@ export interface Cluster extends FoundCluster {
   close(): void;
 }
 
+export class NoSuchCluster extends UserError {}
+
 interface FindOptions {
   /** False: the number of slots in the spec may be outdated, if the cluster scales with its load. */
   readonly needsSize?: boolean;
@@ -145,7 +147,7 @@ export async function findCluster(
   } catch (error) {
     if (classify(error).code !== 'ParameterNotFound') throw error;
     await checkForLostSpec(session, name);
-    throw new UserError(await missing(session, name), { cause: error });
+    throw new NoSuchCluster(await missing(session, name), { cause: error });
   }
 }
 
@@ -188,7 +190,7 @@ async function onlyCluster(session: Session): Promise<string> {
   const [first] = names;
   if (first === undefined) {
     await checkForLostSpec(session, null);
-    throw new UserError(
+    throw new NoSuchCluster(
       `No cluster found in ${session.region}. Use --region to select the cluster's Region.\nTo create one for tasks, run:\n  synkti up`,
     );
   }

@@ -181,7 +181,15 @@ export function usesCheckpoints(project: Project, texts: readonly string[], vari
 
 /** `run train.py --local` would run in AWS. A flag that the code knows is most likely meant for it. */
 function lateFlagNotes(project: Project, command: readonly string[], script: string | undefined): string[] {
-  const ours = ['--local', '--dry-run', '--rehearse', '--cluster', ...ALL_FLAGS.map(([usage]) => usage.split(' ')[0])];
+  const ours = [
+    '--local',
+    '--dry-run',
+    '--rehearse',
+    '--cluster',
+    '--detach',
+    '--attach',
+    ...ALL_FLAGS.map(([usage]) => usage.split(' ')[0]),
+  ];
   const late = command
     .map((word) => word.replace(/=.*/s, ''))
     .filter((word) => ours.includes(word) && project.findInCode(new RegExp(`${word}\\b`)) === undefined);

@@ -9,7 +9,7 @@ import { tasksOf } from '../../../aws/tasks/room.js';
 import { type QueueStore, queueStore } from '../../../aws/tasks/store.js';
 import { isFinal, type TaskView } from '../../../aws/tasks/view.js';
 import type { Spec } from '../../../core/spec/spec.js';
-import { LEASES, leaseKey, TASKS } from '../../../core/tasks/queue/keys.js';
+import { LEASES, leaseKey, SUBMITTED, TASKS } from '../../../core/tasks/queue/keys.js';
 import { show } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { wallMs } from '../../../core/time.js';
@@ -61,6 +61,13 @@ export async function openBucket(
     return { ...snapshot, tasks };
   };
   return { cluster: `s3://${bucket}`, spec: null, store, reader: { ...plain, read } };
+}
+
+/** Explains a bucket without records. Each submission leaves a mark that outlasts them. */
+export async function emptyBucketText(store: QueueStore): Promise<string> {
+  return (await store.get(SUBMITTED)) === null
+    ? `The bucket ${store.bucket} has no tasks, and no sign that Synkti ever stored any there.\nUse the name of the cluster's own bucket, which was printed when it was deleted.`
+    : `The bucket ${store.bucket} has no tasks. By default, their records expire after 90 days.`;
 }
 
 async function requireBucket({ region }: Session, store: QueueStore): Promise<void> {

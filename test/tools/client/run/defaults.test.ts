@@ -6,7 +6,7 @@ import { Command } from 'commander';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { UserError } from '../../../../core/text/user-error.js';
 import { register } from '../../../../tools/cli/run/run.js';
-import { readDefaults, withDefaultFields, withDefaultFlags } from '../../../../tools/client/run/defaults/apply.js';
+import { applyDefaults } from '../../../../tools/client/run/defaults/apply.js';
 import { ALLOWED_KEYS, REFUSED_KEYS } from '../../../../tools/client/run/defaults/keys.js';
 import { lineOfFlags, type TaskFlags } from '../../../../tools/client/tasks/task-flags.js';
 
@@ -32,13 +32,9 @@ function write(files: Record<string, string>): void {
   }
 }
 
-/** A run merges fields, and a rehearsal merges flags. Both must give the same task. */
 function fieldsOf(toml: string | null, flags: TaskFlags = {}) {
   if (toml !== null) write({ 'synkti.toml': toml });
-  const defaults = readDefaults(lineOfFlags(flags, true), (note) => notes.push(note));
-  const fields = withDefaultFields(lineOfFlags(flags, true), defaults);
-  expect(lineOfFlags(withDefaultFlags(flags, defaults), true)).toEqual(fields);
-  return fields;
+  return lineOfFlags(applyDefaults(flags, (note) => notes.push(note)).flags, true);
 }
 
 it('has one decision for each flag of run', () => {
@@ -75,6 +71,9 @@ it.each([
   ['gpu-memory = "8G"', { gpus: '0' }],
   ['image = "a"', { continue: 'old', with: ['b'] }],
   ['data = "../outside"', { data: ['../outside'] }],
+  ['output = "out"\nretries = 2\nenv = { A = 1 }', { continue: 'old' }],
+  ['checkpoint-interval = "1m"', { checkpointInterval: 'none' }],
+  ['', { output: 'none' }],
   ['git = false\nwith = []', {}],
 ])('takes nothing from %j with %j', (toml, flags) => {
   expect(fieldsOf(toml, flags)).toEqual(lineOfFlags(flags, true));
@@ -100,6 +99,41 @@ it.each([
 ])('refuses %j', (toml, message) => {
   expect(() => fieldsOf(toml)).toThrow(message);
   expect(() => fieldsOf(toml)).toThrow(UserError);
+});
+
+it('drops a setting and its details for none', () => {
+  const toml =
+    'disk = "9G"\ncheckpoint = "ck"\nnotify = "none"\ngpus = 1\ngpu-memory = "8G"\nenv = { A = 1 }\ncpus = 1';
+  const flags = { disk: 'none', checkpoint: 'none', gpus: 'none', env: ['none', 'B=2'] };
+  expect(fieldsOf(toml, flags)).toEqual({ cpus: '1', env: { B: '2' } });
+});
+
+it.each([
+  ['--git none --suspend none --workdir sub a.py --git none', { workdir: 'sub' }, 'a.py --git none'],
+  ['--git none --cpus 1', { git: true }, 'none --cpus 1'],
+])('reads none after a switch only if the file has that switch: %s', (line, fields, words) => {
+  write({ 'sub/synkti.toml': 'git = true\nsuspend = true\nsuspend-interval = "1h"' });
+  const program = new Command();
+  register(program);
+  expect(program.commands[0]?.parseOptions(line.split(' ')).operands.join(' ')).toBe(words);
+  expect(fieldsOf(null, program.commands[0]?.opts())).toEqual(fields);
+});
+
+it('skips what the local cluster cannot meet, unless it was typed', () => {
+  write({ 'synkti.toml': 'disk = "9G"\nsuspend = true\nsuspend-interval = "1h"\ncpus = 1' });
+  const { flags } = applyDefaults(
+    { disk: '5G' },
+    (note) => notes.push(note),
+    (option) => option !== 'cpus',
+  );
+  expect(flags).toEqual({ cpus: '1', disk: '5G' });
+  expect(notes).toEqual([expect.stringContaining('skipped: --suspend.')]);
+});
+
+it('explains a wrong header and a wrong file name', () => {
+  write({ 'pyproject.toml': '[tool.synkti.run]\ncpus = 1', '.synkti.toml': '' });
+  expect(() => fieldsOf(null)).toThrow('Rename the header [tool.synkti.run] to [tool.synkti].');
+  expect(notes).toEqual([expect.stringContaining('.synkti.toml is not read')]);
 });
 
 it('follows links only inside the project', () => {

@@ -1,10 +1,10 @@
-/** Fills in what neither the flags nor the continued task have set, from the project's settings. */
+/** Fills in what the flags have not set, from the project's settings. */
 import { relative, resolve } from 'node:path';
 import { isLocalPath } from '../../../../core/tasks/queue/data/data-urls.js';
 import { shellWord } from '../../../../core/text/split-command.js';
 import { ALL_OPTIONS, flagKey, flagName, lineOfFlags, type TaskFlags } from '../../tasks/task-flags.js';
-import { type Table, tableAt, textsAt, valueAt } from '../own-package.js';
-import { replacedBy, without } from '../settings.js';
+import { type Table, tableAt, textsAt } from '../own-package.js';
+import { replacedBy } from '../settings.js';
 import { checkData } from './data.js';
 import { findSettings, type SettingsFile } from './file.js';
 import type { Setting } from './keys.js';
@@ -16,49 +16,93 @@ export interface Defaults {
   readonly flags: TaskFlags;
   /** The same as text. A variable has only its name, because its value can be a secret. */
   readonly used: readonly string[];
-  /** The flags whose settings have lost against the command line or the continued task. */
+  /** The flags whose settings do not take effect. */
   readonly overridden: readonly string[];
+  /** The task continues another one, so none of the settings apply. */
+  readonly isContinued: boolean;
 }
 
-/** Each flag, with its option and the place of its value in the fields of a task. */
-const PLACES = ALL_OPTIONS.flatMap(([option, { flag, parts }]) => {
-  if (flag === undefined) return [];
-  if (parts === undefined) return { option, flag, place: option };
-  return Object.entries({ folder: flag, ...parts }).map(([part, one]) => ({
+/** Each flag, with the option of a task that it belongs to. */
+const FLAGS = ALL_OPTIONS.flatMap(([option, { flag, parts = {} }]) =>
+  (flag === undefined ? [] : [flag, ...Object.values(parts)]).map((one) => ({
     option,
-    flag: one,
-    place: `${option}.${part}`,
-  }));
-});
+    name: flagName(one),
+    key: flagKey(one),
+  })),
+);
+
+/** For these flags, `none` is a value that turns the feature off, which their defaults would not do. */
+const TAKES_NONE = ['checkpointInterval', 'notify', 'suspendInterval', 'setupFile'];
+/** These options describe another one, and are dropped with it. */
+const DETAIL_OF: Readonly<Record<string, string>> = {
+  gpuMemory: 'gpus',
+  setupFiles: 'setup',
+  suspendInterval: 'suspend',
+  timeLimitFor: 'timeLimit',
+};
 
 const nameOf = (variable: string): string => variable.replace(/=.*/s, '');
 const textsOf = (setting: Setting): string[] => [setting].flat().map(String);
+const wordsOf = (name: string, setting: Setting): string[] =>
+  setting === true ? [name] : textsOf(setting).map((one) => `${name} ${shellWord(one)}`);
 
-/** Returns null if the project has no settings. @param fields what has precedence. @throws UserError */
-export function readDefaults(fields: Table, onNote: (text: string) => void): Defaults | null {
-  const current = String(fields.workdir ?? '.');
-  const file = findSettings(current, String(fields.project ?? current), onNote);
-  if (file === null) return null;
+/** @throws UserError */
+export const settingsFor = (
+  { workdir = '.', project }: TaskFlags,
+  onNote: (text: string) => void,
+): SettingsFile | null => findSettings(String(workdir), String(project ?? workdir), onNote);
+
+/**
+ * @param isUnmet tells whether the local cluster lacks what a setting asks for
+ * @returns all flags of the task, and what the file has contributed, which is null without a file. @throws UserError
+ */
+export function applyDefaults(
+  given: TaskFlags,
+  onNote: (text: string) => void,
+  isUnmet?: (option: string, setting: Setting) => boolean,
+): { readonly flags: TaskFlags; readonly defaults: Defaults | null } {
+  const file = settingsFor(given, onNote);
+  if (file === null) return { flags: given, defaults: null };
+  const stored = FLAGS.flatMap((flag) => {
+    const setting = file.settings.get(flag.name.slice(2));
+    return setting === undefined ? [] : { ...flag, setting };
+  });
+  const isContinued = given.continue !== undefined;
+  const flags = { ...given };
+  const dropped = new Set<string>();
+  for (const { key, name } of stored) {
+    if (TAKES_NONE.includes(key) || !textsAt(given, key).includes('none')) continue;
+    const others = textsAt(given, key).filter((one) => one !== 'none');
+    flags[key] = others.length === 0 ? undefined : others;
+    dropped.add(key);
+    if (isContinued) onNote(`${name} none only drops a setting of ${file.name}, not one of ${given.continue}.`);
+  }
+  const fields = lineOfFlags(flags, true);
   const variables = ['env', 'secrets', 'each'].flatMap((key) => Object.keys(tableAt(fields, key)));
-  const flags: Record<string, Setting> = {};
-  const [used, overridden]: [string[], string[]] = [[], []];
-  for (const { option, flag, place } of PLACES) {
-    const name = flagName(flag);
-    const setting = file.settings.get(name.slice(2));
-    if (setting === undefined) continue;
-    if (option === 'env' || option === 'secrets') {
+  const added: Record<string, Setting> = {};
+  const [used, overridden, unmet]: [string[], string[], string[]] = [[], [], []];
+  for (const { option, name, key, setting } of stored) {
+    if (isContinued || dropped.has(key) || dropped.has(DETAIL_OF[option] ?? option)) {
+      overridden.push(name);
+    } else if (option === 'env' || option === 'secrets') {
       const free = textsOf(setting).filter((one) => !variables.includes(nameOf(one)));
       for (const one of textsOf(setting)) (free.includes(one) ? used : overridden).push(`${name} ${nameOf(one)}`);
-      if (free.length > 0) flags[flagKey(flag)] = free;
-    } else if (valueAt(fields, place) !== undefined || isExcluded(option, fields)) {
+      if (free.length > 0) [added[key], flags[key]] = [free, [...free, ...textsAt(given, key)]];
+    } else if (given[key] !== undefined || isExcluded(option, fields)) {
       overridden.push(name);
+    } else if (isUnmet?.(option, setting)) {
+      dropped.add(key);
+      overridden.push(name);
+      unmet.push(...wordsOf(name, setting));
     } else {
       const value = option === 'data' ? textsOf(setting).map((entry) => dataOf(file, entry)) : setting;
-      flags[flagKey(flag)] = value;
-      used.push(...(value === true ? [name] : textsOf(value).map((one) => `${name} ${shellWord(one)}`)));
+      [added[key], flags[key]] = [value, value];
+      used.push(...wordsOf(name, value));
     }
   }
-  return { source: file.name, flags, used, overridden };
+  if (unmet.length > 0)
+    onNote(`the local cluster cannot meet these settings in ${file.name}, so they are skipped: ${unmet.join(', ')}.`);
+  return { flags, defaults: { source: file.name, flags: added, used, overridden, isContinued } };
 }
 
 function isExcluded(option: string, fields: Table): boolean {
@@ -66,8 +110,7 @@ function isExcluded(option: string, fields: Table): boolean {
   // These describe the file's own setup and GPUs.
   if (option === 'setupFiles' && fields.setup !== undefined) return true;
   if (option === 'gpuMemory' && fields.gpus === '0') return true;
-  if (option === 'image' && fields.active === true) return true;
-  return fields.continue !== undefined && replacedBy(option).some((other) => fields[other] !== undefined);
+  return option === 'image' && fields.active === true;
 }
 
 /** Returns the entry as the user would type it in the current folder. @throws UserError */
@@ -77,20 +120,4 @@ function dataOf(file: SettingsFile, entry: string): string {
   const path = isLocalPath(plain) ? plain : `./${plain}`;
   checkData(file, path);
   return path;
-}
-
-export function withDefaultFields(fields: Table, defaults: Defaults | null): Table {
-  const added = lineOfFlags(defaults?.flags ?? {}, true);
-  // Only variables and the parts of a checkpoint can come from both sides.
-  const shared = Object.keys(added).filter((key) => fields[key] !== undefined);
-  const merged = shared.map((key) => [key, { ...tableAt(added, key), ...without(tableAt(fields, key), []) }]);
-  return { ...added, ...fields, ...Object.fromEntries(merged) };
-}
-
-export function withDefaultFlags(flags: TaskFlags, defaults: Defaults | null): TaskFlags {
-  const added = Object.entries(defaults?.flags ?? {}).map(([key, value]) => [
-    key,
-    Array.isArray(value) ? [...value, ...textsAt(flags, key)] : value,
-  ]);
-  return { ...flags, ...Object.fromEntries(added) };
 }

@@ -1,5 +1,5 @@
 /** Finds and reads a project's settings for `synkti run`: synkti.toml, or `[tool.synkti]` in pyproject.toml. */
-import { lstatSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { existsSync, lstatSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { messageOf } from '../../../../core/text/error-message.js';
 import { shellWord } from '../../../../core/text/split-command.js';
@@ -59,6 +59,8 @@ export function findSettings(current: string, project: string, onNote: (text: st
   const paths: string[] = [];
   for (let at = join(root, directoryIn(project, current)); at === root || isInside(at, root); at = dirname(at)) {
     paths.push(...filesIn(at));
+    const hidden = relative('.', join(at, `.${OWN}`));
+    if (existsSync(hidden)) onNote(`${hidden} is not read. To use its settings, put them in ${OWN}, without the dot.`);
   }
   const [path, ...others] = paths;
   if (path === undefined) {

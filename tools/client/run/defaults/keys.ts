@@ -54,7 +54,7 @@ export const isTable = (value: unknown): value is Readonly<Record<string, unknow
 export function readSetting(key: string, value: unknown, source: string): Setting | undefined {
   const problem = (text: string): UserError => new UserError(`${show(key)} in ${source} ${text}`);
   const flag = ALLOWED_KEYS.includes(key) ? ALL_FLAGS.find((one) => flagName(one) === `--${key}`) : undefined;
-  if (flag === undefined) throw problem(whyRefused(key));
+  if (flag === undefined) throw problem(whyRefused(key, source));
   if (flag[2] === 'switch') {
     if (typeof value !== 'boolean') throw problem('must be true or false.');
     return value || undefined;
@@ -76,12 +76,14 @@ export function readSetting(key: string, value: unknown, source: string): Settin
   return texts.length === 0 ? undefined : texts;
 }
 
-function whyRefused(key: string): string {
+function whyRefused(key: string, source: string): string {
   const reason = REFUSED_KEYS.get(key);
   if (reason !== undefined) {
     return `is not allowed, because a project's settings cannot ${reason}.\nRemove it, and pass --${key} on the command line.`;
   }
   if (['tool', 'synkti', 'run'].includes(key))
-    return 'is not a setting. Remove that header, and keep the keys below it.';
+    return source.startsWith('[tool.synkti]')
+      ? `is not a setting. Rename the header [tool.synkti.${key}] to [tool.synkti].`
+      : 'is not a setting. Remove that header, and keep the keys below it.';
   return `is not a setting.${suggestion(key, ALLOWED_KEYS) || ` The settings are: ${ALLOWED_KEYS.join(', ')}.`}`;
 }

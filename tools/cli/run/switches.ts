@@ -1,0 +1,36 @@
+/** Reads `--git none` and the like. A switch takes no value, so the argument parser takes that word for the program. */
+import { Command, type ParseOptionsResult } from 'commander';
+import { settingsFor } from '../../client/run/defaults/apply.js';
+import { ALL_FLAGS, flagKey, flagName } from '../../client/tasks/task-flags.js';
+
+const SWITCHES = ALL_FLAGS.filter(([, , form]) => form === 'switch');
+
+function parse(command: Command, args: string[], switches: typeof SWITCHES): ParseOptionsResult {
+  const parsed = Command.prototype.parseOptions.call(command, args);
+  const [first, ...rest] = parsed.operands;
+  const flag = switches.find((one) => flagName(one) === args.at(-rest.length - 2));
+  if (first !== 'none' || flag === undefined || parsed.unknown.length > 0) return parsed;
+  command.setOptionValueWithSource(flagKey(flag), 'none', 'cli');
+  return parse(command, rest, switches);
+}
+
+/** Returns the switches that the project turns on. Any of the flags can select the project, so all are read first. */
+function storedSwitches({ options }: Command, args: string[]): typeof SWITCHES {
+  const trial = new Command()
+    .passThroughOptions()
+    .exitOverride()
+    .configureOutput({ writeErr: () => {} });
+  for (const option of options) trial.addOption(option);
+  try {
+    parse(trial, args, SWITCHES);
+    const file = settingsFor(trial.opts(), () => {});
+    return SWITCHES.filter((flag) => file?.settings.has(flagName(flag).slice(2)));
+  } catch {
+    // The command itself meets the same error, and reports it.
+    return SWITCHES;
+  }
+}
+
+export function acceptNoneAfterSwitches(command: Command): void {
+  command.parseOptions = (args) => parse(command, args, args.includes('none') ? storedSwitches(command, args) : []);
+}
