@@ -201,6 +201,7 @@ it("keeps a team's settings, and never moves a cluster", async () => {
   printed.stdout = '';
   await runUp({ subnets: subnetId, tag: 'none', json: true });
   const kept = { readBuckets: ['data'], systemPackages: ['jq'], network: { subnets: [{ subnetId }] } };
+  expect(printed.stderr).not.toContain('deletes the role');
   expect(JSON.parse(printed.stdout)).toMatchObject({ ...kept, action: 'change', tags: [] });
 });
 

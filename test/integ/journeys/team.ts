@@ -176,7 +176,7 @@ function readAfterDown(user: User): void {
   shows(
     user,
     `${tasks} list sweep --sort score ${bucket}`,
-    /FACTOR.*score.*\n.* 10 .* 70\b.*\n.* 100 .* 700\b/i,
+    / score\n.* FACTOR=10 .* 70\n.* FACTOR=100 .* 700\n/,
     'a colleague reads the table',
   );
   shows(user, `${tasks} logs sweep-0 ${bucket}`, /"score": 700/, 'a colleague reads the logs');
