@@ -139,4 +139,7 @@ it("runs no program of a repository's settings, and has no commit for an ignored
   expect(await readCommit(folder)).toEqual({ commit, dirty: false });
   expect(existsSync(join(folder, 'ran'))).toBe(false);
   expect(await readCommit(join(folder, 'scratch'))).toEqual({});
+  // The command line of Git cannot turn off a filter with such a name.
+  shell('git config filter.a=b.clean cat');
+  expect(await readCommit(folder)).toEqual({});
 });

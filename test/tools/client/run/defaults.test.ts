@@ -171,3 +171,8 @@ it('uses one file, and names those that it passes over', () => {
   expect(fieldsOf('cpus = 1')).toEqual({ cpus: '1' });
   expect(notes).toEqual([expect.stringMatching(/add --project \.\.$/), expect.stringContaining('takes precedence')]);
 });
+
+it('says so if the file is not in UTF-8', () => {
+  writeFileSync('synkti.toml', Buffer.from('env = { CITY = "München" }', 'latin1'));
+  expect(() => fieldsOf(null)).toThrow(/Cannot read synkti\.toml: .*UTF-8/);
+});

@@ -4,7 +4,7 @@ import { dirname, join, relative, sep } from 'node:path';
 import { messageOf } from '../../../../core/text/error-message.js';
 import { shellWord } from '../../../../core/text/split-command.js';
 import { UserError } from '../../../../core/text/user-error.js';
-import { decodeText } from '../../../files/decode.js';
+import { decodeText, type ExactPart } from '../../../files/decode.js';
 import { parseToml, valueAt } from '../own-package.js';
 import { directoryIn, projectRoot } from '../project.js';
 import { outerFolders } from '../surroundings.js';
@@ -23,10 +23,10 @@ const [OWN, PYPROJECT] = ['synkti.toml', 'pyproject.toml'];
 export const isInside = (path: string, folder: string): boolean => path.startsWith(folder + sep);
 
 /** @throws UserError */
-function readText(path: string): string {
+function readText(path: string, exactPart?: ExactPart): string {
   try {
     if (!statSync(path).isFile()) throw new Error('it is not a file');
-    const text = decodeText(readFileSync(path));
+    const text = decodeText(readFileSync(path), exactPart);
     if (!text.ok) throw new Error(text.error);
     return text.value.replaceAll('\r\n', '\n');
   } catch (error) {
@@ -77,7 +77,8 @@ export function findSettings(current: string, project: string, onNote: (text: st
   const name = relative('.', path);
   for (const other of others)
     onNote(`the settings in ${relative('.', other)} are not used, because ${name} takes precedence.`);
-  const text = readText(path);
+  // Guessing the encoding is harmless only in a comment.
+  const text = readText(path, (line) => line.replace(/^\s*#.*/s, ''));
   // An error of the parser would print lines of the link's target.
   if (!isInside(realpathSync(path), root)) {
     throw new UserError(`${name} is a link to a file outside the project. Replace it with a copy of that file.`);
