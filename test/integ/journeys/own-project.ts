@@ -39,7 +39,7 @@ def main():
         "value": FACTOR * sum(rows),
         "bytes": os.path.getsize("data/images/all.bin"),
         "token": hashlib.sha256(os.environ["API_TOKEN"].encode()).hexdigest(),
-        "installed": [yaml.__file__, str(os.stat(yaml.__file__).st_ctime_ns)],
+        "installed": [os.path.realpath(yaml.__file__), str(os.stat(yaml.__file__).st_ctime_ns)],
     }
     json.dump(result, open("result.json", "w"))
 `;
@@ -130,6 +130,7 @@ async function followPage(user: User, shown: string): Promise<void> {
 
 const RESUMING = `import synkti, time
 if synkti.checkpoint.load(None) is None:
+    open("early.txt", "w").write("outside the checkpoint")
     synkti.checkpoint.save(1)
     print("before")
     time.sleep(3600)
@@ -143,7 +144,7 @@ async function interrupt(user: User): Promise<void> {
   const [, node] = [...(await run.shows(/^before$/m)).matchAll(/runs on (i-\w+)/g)].at(-1) ?? [];
   user.shell(`${synkti} drain ${node} --force --yes`, { codes: null });
   const { code, output } = await run.ended;
-  const isTold = [/^after$/m, /The log restarts here/, /started again with/].every((text) => text.test(output));
+  const isTold = [/^after$/m, /The log restarts here/, /early\.txt/].every((text) => text.test(output));
   check(code === 0 && isTold && output.match(/^before$/gm)?.length === 1, 'a drained program resumes', output);
 }
 
