@@ -1,6 +1,6 @@
 """Installs packages of conda-forge in the setup of a task: see docs/dependencies.md#conda.
 
-    synkti submit --workdir . --setup 'python3 install.py lammps' --setup-file install.py -- lmp -in melt.in
+    synkti run --setup 'python3 install.py lammps' --setup-file install.py lmp -in melt.in
 
 In place of the packages, you can name an environment.yml: see docs/dependencies.md.
 

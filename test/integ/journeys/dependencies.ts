@@ -1,6 +1,6 @@
 /**
- * A researcher copies each recipe of docs/dependencies.md for a project that is a package, edits the code, and submits it
- * again. The arguments select recipes, for example `uv conda`.
+ * A researcher copies each recipe of docs/dependencies.md for a project that is a package, edits the code, and runs it
+ * again, also with `submit`. The arguments select recipes, for example `uv conda`.
  */
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,6 +13,12 @@ function commandBelow(heading: string): string {
   const command = [...section.matchAll(/^```sh\n([\s\S]*?)\n```/gm)][0]?.[1];
   if (command === undefined) throw new Error(`The page has no command below "${heading}".`);
   return command;
+}
+
+/** Makes the two replacements that the page describes. */
+function asSubmit(command: string): string {
+  const [, start, end] = /Replace `run` with `(.+?)`, and `train\.py` with `(.+?)`/.exec(PAGE) ?? [];
+  return command.replace('synkti run', `synkti ${start} --wait`).replace(/train\.py$/, `${end}`);
 }
 
 const APP = `import { App, aws_ec2 as ec2, Stack } from 'aws-cdk-lib';
@@ -85,6 +91,7 @@ function follow(user: User, name: string, { command, files, lock }: Recipe): voi
   const first = run('first', command);
   check(/\/python\/lib\/python3\.\d+\/site-packages\/six\.py \d+$/.test(first), `${name}: the setup installs`, first);
   check(run('edited', command) === first, `${name}: an edit installs nothing again`);
+  run('submitted', asSubmit(command));
 }
 
 await journey(async (user) => {
