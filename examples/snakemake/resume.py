@@ -1,14 +1,13 @@
 """Runs a whole Snakemake workflow as one task, and continues it after an interruption: see docs/snakemake.md.
 
-    synkti submit --workdir . --checkpoint . --output results --setup 'pip install snakemake' \\
-        -- python3 resume.py --cores 8
+    synkti run --cpus 8 --checkpoint . --output results --with snakemake resume.py --cores 8
 
 All arguments go to Snakemake. The script first removes what unfinished jobs have written, so the directory may be from
 any moment of an earlier run. Snakemake's --rerun-incomplete is not enough for that: it overlooks the jobs behind a
 `checkpoint` rule, and Snakemake marks an output only after its job has started, and unmarks it before it deletes the
 output of a failed job. So the script keeps its own list of unfinished jobs.
 
-If the workflow fails, the script replaces the checkpoint marker, so that a retry and `synkti submit --continue` start
+If the workflow fails, the script replaces the checkpoint marker, so that a retry and `synkti run --continue` start
 with all finished jobs.
 """
 
@@ -35,7 +34,7 @@ try:
     from snakemake.executors.local import Executor
     from snakemake.io import is_flagged
 except ImportError as error:
-    sys.exit(f"{error}. This script needs Snakemake 9 and Python 3.11. Add: --setup 'pip install snakemake'")
+    sys.exit(f"{error}. This script needs Snakemake 9 and Python 3.11. Add this flag to synkti run: --with snakemake")
 
 TOP = Path.cwd()
 TASK = os.environ.get("SYNKTI_TASK_ID")

@@ -27,24 +27,23 @@ rule copy:
     shell: START + "echo half > {output}; [ $SYNKTI_FENCING_TOKEN != 1 ] || sleep 3600; cp {input} {output}"
 `;
 
-/** Submits the workflow, and returns its node when the second job has started. */
+/** Starts the workflow, and returns its node when the second job has started. */
 async function start(user: User, id: string, flags: string, command: string): Promise<string> {
   const cwd = join(user.folder, id);
   user.write(`${id}/Snakefile`, SNAKEFILE);
   user.write(`${id}/tools.yaml`, 'channels: [conda-forge]\ndependencies: [datamash=1.9]\n');
-  user.shell('cp "$(synkti snakemake-profile)"/{resume.py,../conda/install.py} .', { cwd });
-  const task = `--id ${id} --workdir . --checkpoint . --output results --data s3://lab-files/genome --env NOTES=${cwd}.notes`;
+  user.shell('cp "$(synkti snakemake-profile)/resume.py" .', { cwd });
+  const task = `--id ${id} --checkpoint . --output results --data s3://lab-files/genome --env NOTES=${cwd}.notes`;
   const script = `echo $$ $PPID > $NOTES.pids; [ -L genome ] || ln -s "$SYNKTI_DATA_DIR/0" genome; exec ${command}`;
-  user.shell(`synkti submit ${task} ${flags} -- sh -c '${script}'`, { cwd });
+  user.shell(`synkti run --detach ${task} ${flags} sh -c '${script}'`, { cwd });
   await user.repeat(`cat ${id}.notes`, /^copy$/m);
   return JSON.parse(user.shell(`synkti tasks show ${id} --json`)).lease.attempts[0].instanceId;
 }
 
 function checkEnd(user: User, id: string): void {
-  user.shell(`synkti tasks follow ${id} && synkti tasks get ${id} ${id}-results`);
-  const log = user.shell(`synkti tasks logs ${id}`);
+  const log = user.shell(`synkti run --attach ${id}`);
   const read = (path: string): string => readFileSync(join(user.folder, path), 'utf8');
-  check(read(`${id}-results/all`) === 'b\ta\n', `after a ${id}, the result is right`, log);
+  check(read(`synkti-results/${id}/all`) === 'b\ta\n', `after a ${id}, the result is right`, log);
   check(read(`${id}.notes`) === 'cut\ncopy\ncopy\njoin\n', `after a ${id}, only the killed job runs again`, log);
 }
 
@@ -56,7 +55,7 @@ export async function runWholeWorkflows(user: User): Promise<void> {
   const aws = (code: string): string => user.shell(`python -c "import boto3; ${code}"`);
   aws("boto3.client('s3').put_object(Bucket='lab-files', Key='genome/letters', Body='a\\tb\\n')");
 
-  const setup = "--setup 'python3 install.py conda && pip install --quiet snakemake' --env REVERSE='datamash reverse'";
+  const setup = "--with conda:conda --with snakemake==9.27.2 --env REVERSE='datamash reverse'";
   const saves = '--checkpoint-interval 10s';
   const node = await start(user, 'notice', `${setup} ${saves}`, 'python3 resume.py --cores 2 --sdm conda');
   const files = await savedFiles(user, 'notice');
