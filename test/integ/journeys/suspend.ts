@@ -1,10 +1,11 @@
 /**
  * Five programs without checkpoints go through two interruptions, with the commands of docs/suspend.md and the packed
- * package. Run it as root with `npx tsx test/integ/journeys/suspend.ts`. It needs Python 3, Java 17, and ffmpeg.
+ * package. Then a program of `synkti run` moves with its dependencies. Run it as root with
+ * `npx tsx test/integ/journeys/suspend.ts`. It needs Python 3, Java 17, and ffmpeg.
  */
-import { cpSync } from 'node:fs';
+import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, journey, ROOT } from './shell.js';
+import { check, journey, ROOT, type User } from './shell.js';
 
 /** The programs must still run at the second interruption, however fast the first move is. */
 const SECONDS = 100;
@@ -22,13 +23,48 @@ import { SynktiCluster, Workload } from 'synkti';
 
 const stack = new Stack(new App(), 'Lab', { env: { region: 'eu-west-1' } });
 const instanceTypes = ['m5.xlarge', 'm6i.xlarge', 'm7i.xlarge'].map((name) => new ec2.InstanceType(name));
+// uv has its own list of certificate authorities, which lacks that of a company's package mirror.
+const environment = process.env.SSL_CERT_FILE ? { SSL_CERT_FILE: process.env.SSL_CERT_FILE } : {};
 new SynktiCluster(stack, 'Cluster', {
   vpc: new ec2.Vpc(stack, 'Vpc'),
   clusterName: 'lab',
   capacity: { desired: 1, instanceTypes },
-  workload: Workload.tasks({ containers: false, maxTasksPerNode: 5, suspend: { criu: 'criu' } }),
+  workload: Workload.tasks({ containers: false, maxTasksPerNode: 5, suspend: { criu: 'criu' }, environment }),
 });
 `;
+
+/** Only its memory knows the number. It imports its dependency on the second node. */
+const ALIGN = `import os, random, time
+
+def token():
+    return open(os.environ["SYNKTI_FENCING_TOKEN_FILE"]).read()
+
+number, first = random.getrandbits(64), token()
+print("number", number, flush=True)
+while token() == first:
+    time.sleep(0.2)
+import six
+open("aligned.txt", "w").write(f"{number} {six.__version__}")
+`;
+
+async function moveRun(user: User): Promise<void> {
+  const page = readFileSync(join(ROOT, 'docs/suspend.md'), 'utf8');
+  const [command = 'false'] = /^synkti run --suspend .*/m.exec(page) ?? [];
+  user.write('project/align.py', ALIGN);
+  user.write('project/requirements.txt', 'six==1.17.0\n');
+  const run = user.start(command, join(user.folder, 'project'));
+  try {
+    const [, number] = /^number (\d+)\n/m.exec(await run.shows(/^number \d+\n/m)) ?? [];
+    const node = JSON.parse(user.shell('synkti tasks show align --json')).lease.attempts[0].instanceId;
+    user.shell(`synkti drill --yes --force --node ${node} --output drill`, { codes: [0, 1] });
+    await run.shows(/^Results: /m);
+    const { code, output } = await run.ended;
+    const results = user.shell('cd project/synkti-results/align && grep -r "" .');
+    check(code === 0 && results === `./aligned.txt:${number} 1.17.0\n`, 'a program of run moves', results + output);
+  } finally {
+    run.child.kill('SIGINT');
+  }
+}
 
 await journey(async (user) => {
   user.installWithCdk();
@@ -59,6 +95,7 @@ await journey(async (user) => {
         const differences = user.shell(`diff -r undisturbed/${name}/out results/${name}`, { codes: null });
         check(differences === '', `the output of ${name} equals that of an undisturbed run`, differences);
       }
+      await moveRun(user);
     },
   );
   const text = report.replace(/\s+/g, ' ');
