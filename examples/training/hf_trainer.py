@@ -1,8 +1,8 @@
 """
 Trains a tiny GPT-2 with the Trainer of Hugging Face, and continues after interruptions. It downloads nothing.
 
-    synkti submit --workdir . --setup 'pip install torch transformers accelerate' \
-        --checkpoint ckpt --output model -- python hf_trainer.py
+    synkti run --with torch --with transformers --with accelerate \
+        --checkpoint ckpt --output model hf_trainer.py
 """
 import os
 import signal

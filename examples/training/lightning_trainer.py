@@ -1,8 +1,7 @@
 """
 Trains a tiny network with Lightning, and continues after interruptions from the last epoch. It downloads nothing.
 
-    synkti submit --workdir . --setup 'pip install lightning' \
-        --checkpoint ckpt --output model -- python lightning_trainer.py
+    synkti run --with lightning --checkpoint ckpt --output model lightning_trainer.py
 """
 import os
 import time

@@ -124,16 +124,17 @@ const OF_THE_CDK: ReadonlyMap<string, string> = new Map([
   ...['destroy', 'delete'].map((name) => [name, DESTROY] as const),
 ]);
 
-const SUBMIT = `To run a batch task, enter its command after --:
-  synkti submit --workdir . -- python train.py
-To run a command on the nodes, see: synkti help exec`;
+const RUN = `To run your program as a batch task:
+  synkti run train.py
+To learn how to run a command on the nodes themselves:
+  synkti help exec`;
 
 const SWEEP = `The command "sweep" simulates costs. To run your program with each value:
-  synkti submit --workdir . --each LR=0.1,0.01 -- python train.py`;
+  synkti run --each LR=0.1,0.01 train.py`;
 
 /** Commands that users expect for batch tasks, with the command that has this job. */
 const OF_TASKS: ReadonlyMap<string, string> = new Map([
-  ['sbatch', SUBMIT],
+  ['sbatch', RUN],
   ...['ssh', 'attach', 'shell'].map(
     (name) => [name, 'Tasks have no terminal. To run a command in one:\n  synkti tasks exec ID -- COMMAND'] as const,
   ),

@@ -37,8 +37,8 @@ it.each(['help tasks retry', 'tasks help retry'])('prints the help of the subcom
 it.each([
   ['cancel', 2, 'synkti tasks cancel ID'],
   ['cancel train', 2, 'synkti tasks cancel train'],
-  ['sweep --each A=1,2 -- true', 2, 'synkti submit --workdir . --each'],
-  ['sbatch train.py', 2, 'synkti submit --workdir . --'],
+  ['sweep --each A=1,2 -- true', 2, '\n  synkti run --each LR=0.1,0.01 train.py'],
+  ['sbatch train.py', 2, '\n  synkti run train.py'],
   ['help sweep', 0, '--each'],
 ])('points from synkti %s to the command for tasks', async (words, code, command) => {
   expect(await run(...words.split(' '))).toEqual({ code, text: expect.stringContaining(command) });
