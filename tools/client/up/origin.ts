@@ -6,6 +6,7 @@ import { needsGpu } from '../../../core/sizes/gpus.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { taskNeed } from '../../../core/tasks/need.js';
 import { launchable } from '../../../core/tasks/node-types.js';
+import { localDataOf } from '../../../core/tasks/queue/data/data-urls.js';
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { DATA_BUCKETS, PYTHON } from '../../../core/tasks/rules.js';
 import type { Session } from '../account/session.js';
@@ -23,8 +24,9 @@ const USUAL_MODEL = 'L4';
 export const upAttributes = ({ release, readBuckets }: UpSettings & { readonly release: string }): string =>
   `,${UP_ATTRIBUTE}=${release}${readBuckets.length === 0 ? '' : `,${READ_ATTRIBUTE}=${readBuckets.join(' ')}`}`;
 
+/** Uploaded data has the form of an S3 URL too, but it is in the cluster's own bucket. */
 export const dataBucketsOf = ({ data }: TaskSpec): string[] =>
-  data.flatMap((url) => /^s3:\/\/([^/]+)/.exec(url)?.[1] ?? []);
+  data.filter((url) => localDataOf(url) === null).flatMap((url) => /^s3:\/\/([^/]+)/.exec(url)?.[1] ?? []);
 
 interface OpenCluster {
   readonly session: Session;
@@ -64,11 +66,11 @@ export async function adviceWithoutApp(cluster: OpenCluster, task: TaskSpec, pro
     if (lacking.length > 0) {
       return `needs data from s3://${lacking[0]}, but the local cluster cannot read S3.\nDownload the files, and pass their directory to --data.`;
     }
-    const advice =
-      task.gpuModels === undefined || /\bdisk\b/.test(problem)
-        ? 'request less, or leave out the option'
-        : 'use --gpus 1 without a model';
-    return `${problem.replace(/\. [A-Z].*/s, '.')}\nThe local cluster is this machine: ${advice}.`;
+    if (task.gpuModels !== undefined) {
+      return 'requests a GPU model, but the local cluster cannot select one.\nRequest only a number of GPUs, without a model.';
+    }
+    const limit = problem.replace(/\. [A-Z].*/s, '.').replace(' (Workload.tasks)', '');
+    return `${limit}\nLocal tasks can only use this machine. Request less, or leave out the option.`;
   }
   if (!(await originOf(cluster)).isFromUp) return problem;
   if (lacking.length === 0) return upAdvice(spec, task, problem);
