@@ -92,13 +92,15 @@ it('notes what has changed in S3 when a task resumes', async () => {
   expect((await running).said).toContain('had changed when the task resumed: "a" (new); "c" (changed).');
 });
 
-it('continues from the last marked save after a cancel with --keep-files', async () => {
+it('continues from the last marked save after the cancel that --continue suggests', async () => {
   lab.write({ 'train.sh': TRAIN });
   const submit = (...words: string[]) =>
     lab.synkti('submit', '--workdir', 'job', '--checkpoint', '.', ...words, '--', 'sh', 'train.sh');
   await submit('--id', 'a');
   await untilSaved();
-  expect((await lab.synkti('tasks', 'cancel', 'a', '--keep-files')).code).toBe(0);
+  const [, cancel = []] = (await submit('--id', 'b', '--continue', 'a')).advice;
+  expect(cancel).toEqual(['tasks', 'cancel', 'a', '--keep-files']);
+  expect((await lab.synkti(...cancel)).code).toBe(0);
   // The leases of the lab are long, so the node would learn of the cancellation only in minutes.
   await interrupt();
   lab.startNode();

@@ -13,6 +13,7 @@ import { fromBeginning } from './continue/local-checkpoint.js';
 import { findNewerWork, isPartial, type NewerWork, newestOf, seenFrom } from './continue/newer-work.js';
 import { type Submitted as Continuing, planContinuations } from './continue/plan.js';
 import type { Place } from './continue/plan-types.js';
+import { cancelCommand } from './kept-files.js';
 import { CHOICES } from './run-layout.js';
 import { usersFiles } from './same-files.js';
 import { FILES, type OtherWork, VALUES } from './same-work.js';
@@ -69,7 +70,7 @@ export async function otherWorkText(place: Place, other: OtherWork, submission: 
   }
   lines.push(...(await oldInputLines(place, task.after ?? [])));
   if (existing.some(({ state }) => !isFinal(state))) {
-    lines.push('To stop the old work:', `  synkti tasks cancel ${task.id}`);
+    lines.push('To stop the old work:', `  ${cancelCommand(task.id, task)}`);
     // Only work that has ended can be continued, so the advice above would drop its checkpoints without a word.
     const field = commandWith === undefined ? `"continue": "${task.id}"` : `--continue ${task.id}`;
     if (kept === null && task.checkpoint !== null)
@@ -135,7 +136,7 @@ async function fileChanges({ transfer }: Place, old: Workdir, body: Buffer): Pro
   const edits = before === null ? [] : findEdits(usersFiles(before), usersFiles(zipListing(body)));
   return Object.entries({ Changed: 'changed', New: 'added', Removed: 'removed' }).flatMap(([name, wanted]) => {
     const paths = edits.flatMap(({ path, kind }) =>
-      kind === wanted ? (path === CHOICES ? 'the options of run, or what they select' : path) : [],
+      kind === wanted ? (path === CHOICES ? "run's flags (such as --with), or the packages they install" : path) : [],
     );
     return paths.length === 0 ? [] : `${name}: ${several(paths)}`;
   });

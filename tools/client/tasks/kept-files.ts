@@ -10,6 +10,7 @@ import { endedMs, type TaskView } from '../../../aws/tasks/view.js';
 import { hasFoldersToKeep, type KeptFiles, MAX_KEEP_MS } from '../../../core/tasks/queue/files/kept-files.js';
 import { keptPrefix } from '../../../core/tasks/queue/keys.js';
 import { isEmptyOutput } from '../../../core/tasks/queue/leases.js';
+import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { elapsedText } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { SECOND_MS } from '../../../core/units.js';
@@ -48,6 +49,13 @@ export const runName = ({ id, key, run }: TaskView): string => (run === 1 ? id :
 
 export const keptCommand = (name: string, state: TaskView['state']): string =>
   `synkti tasks get ${name} ${state === 'failed' ? '--failed' : '--kept'}`;
+
+/**
+ * Stops a task that `successor` may continue. A node uploads saves only at intervals, so a plain cancel would lose the
+ * latest ones.
+ */
+export const cancelCommand = (name: string, successor: TaskSpec): string =>
+  `synkti tasks cancel ${name}${successor.checkpoint === null || successor.suspend === true ? '' : ' --keep-files'}`;
 
 /** Returns the test for further nodes. @throws UserError if a running task would lose its files */
 export async function checkKeeping(

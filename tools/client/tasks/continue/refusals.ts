@@ -7,6 +7,7 @@ import { several, wrap } from '../../../../core/text/format.js';
 import { printable } from '../../../../core/text/printable.js';
 import { shellWord } from '../../../../core/text/split-command.js';
 import { UserError } from '../../../../core/text/user-error.js';
+import { cancelCommand } from '../kept-files.js';
 import type { Submission } from '../submission.js';
 import { conflictFinder } from './conflicts.js';
 import type { Bucket, TaskFiles } from './files.js';
@@ -50,14 +51,13 @@ function withoutCheckpoints(request: Request): string {
   return fromBeginning(task, folders, 'To run the tasks that are not done from the beginning', step);
 }
 
-/** A marker only brings the next save forward, so a user may believe that more is saved than is. */
+/** Only a marker tells the node that a save is complete, so a user may believe that more is kept than is. */
 function cancelCost(open: readonly TaskView[]): string {
   const unsaved = open
     .filter(({ state, lease }) => state === 'running' && lease?.checkpoint === null)
     .map(({ id }) => id);
-  const none =
-    unsaved.length === 0 ? '' : `, and ${several(unsaved, 3)} ${unsaved.length === 1 ? 'has' : 'have'} saved none yet`;
-  return `Canceling loses the work since the last saved checkpoint${none}. With --keep-files, the last marked save is kept.`;
+  const none = unsaved.length === 0 ? '' : ` No checkpoint of ${several(unsaved, 3)} has been uploaded yet.`;
+  return `Canceling keeps the last save that the program marked as complete, as synkti.checkpoint does. Without such a save, it keeps only the last uploaded checkpoint.${none}`;
 }
 
 /** @param old the latest runs that the name stands for */
@@ -77,7 +77,7 @@ export function refuseUnsuitable(request: Request, old: readonly TaskView[]): vo
       `Cannot continue, because ${what}.`,
       `To wait until it ends:\n  synkti tasks follow ${name}`,
       ...wrap(`${cancelCost(open)} To cancel:`, 80),
-      `  synkti tasks cancel ${name}`,
+      `  ${cancelCommand(name, task)}`,
       'Then repeat your command.',
     );
   }
