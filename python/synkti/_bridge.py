@@ -48,13 +48,15 @@ class Target:
 _SELECTING = re.compile("SYNKTI_CLUSTER|AWS_(PROFILE|REGION|DEFAULT_REGION|ENDPOINT_URL)")
 
 
+def field_name(keyword: str) -> str:
+    return re.sub("_(.?)", lambda match: match[1].upper(), keyword)
+
+
 def task_fields(options: Mapping[str, Any]) -> dict[str, Any]:
     """Converts keywords to the fields of a task. Paths become absolute, because Node.js does not follow `os.chdir`."""
-    fields = {
-        re.sub("_(.?)", lambda match: match[1].upper(), name): value
-        for name, value in options.items()
-        if value is not None
-    }
+    fields = {field_name(name): value for name, value in options.items() if value is not None}
+    if isinstance(fields.get("secrets"), (str, list, tuple, set)):
+        raise UsageError('secrets must be a dict. To pass a stored secret, use secrets={"API_TOKEN": None}.')
     if "data" in fields:
         entries = [fields["data"]] if isinstance(fields["data"], (str, os.PathLike)) else fields["data"]
         fields["data"] = [one if re.match("[a-z][a-z0-9]+:", str(one)) else os.path.abspath(one) for one in entries]

@@ -20,7 +20,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, ParamSpec, TypeVar
 
-from ._bridge import Target, say, task_fields
+from ._bridge import Target, field_name, say, task_fields
 from ._calls.chunks import chunks_of, results_of
 from ._calls.earlier import EarlierWork, call_fingerprint
 from ._calls.fingerprint import fingerprint
@@ -71,7 +71,8 @@ class Executor(concurrent.futures.Executor):
         local: Use the cluster on this machine, which needs no AWS account.
         **fields: Other task options, which work like the flags of `synkti run`: `gpus`, `gpu_memory`, `gpu_models`,
             `disk`, `env`, `secrets`, `data`, `setup`, `setup_files`, `priority`, `project`, `results_from`, `git`,
-            `active`, `extra`, `group`, and `with_`.
+            `active`, `extra`, `group`, and `with_`. `env` and `secrets` are dicts, as in `env={"MODE": "fast"}` and
+            `secrets={"API_TOKEN": None}`, where `None` selects the secret from `synkti secrets set`.
     """
 
     def __init__(
@@ -280,8 +281,7 @@ class Executor(concurrent.futures.Executor):
 def _with_keywords(message: str) -> str:
     """The command line's code spells the fields as a file of tasks does."""
     for keyword in ("time_limit", *_FIELDS):
-        (field,) = task_fields({keyword: "."})
-        message = message.replace(f'"{field}"', f'"{keyword}"')
+        message = message.replace(f'"{field_name(keyword)}"', f'"{keyword}"')
     return message
 
 

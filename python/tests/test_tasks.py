@@ -90,3 +90,31 @@ def test_a_wait_names_the_files_that_were_left_behind(project, caplog):
     said = " ".join(caplog.text.split())
     assert f"{task.id} left files behind in a failure" in said
     assert '"model/best"' in said
+
+
+def test_advice_about_downloads_names_keywords(project):
+    task = synkti.submit(["true"], local=True).wait()
+    with pytest.raises(synkti.UsageError, match='Submit it again with output="FOLDER"'):
+        task.download("model")
+    task = synkti.submit(["sh", "-c", "echo 1 > model/weights"], output="model", local=True).wait()
+    with pytest.raises(synkti.UsageError, match=r"keep_files=True\. To download its output, leave out kept=True\."):
+        task.download("model", kept=True)
+    (task.download("model") / "weights").write_text("edited")
+    with pytest.raises(synkti.UsageError, match="force=True"):
+        task.download("model")
+
+
+@pytest.mark.parametrize(
+    ("options", "advice"),
+    [
+        ({"memory": "900G"}, r"needs 900 GiB of memory, but .* for tasks\.\nLocal tasks can only use this machine"),
+        ({"gpus": "L4:1"}, "without a model"),
+        ({"secrets": ["TOKEN"]}, r'secrets=\{"API_TOKEN": None\}'),
+    ],
+)
+def test_a_refusal_names_the_option_at_fault(project, options, advice):
+    (project / "input.txt").write_text("uploaded data")
+    with pytest.raises(synkti.UsageError, match=advice):
+        synkti.Executor(local=True, **options)
+    with pytest.raises(synkti.UsageError, match=advice):
+        synkti.submit(["true"], data="input.txt", local=True, **options)

@@ -101,13 +101,15 @@ export const TASK_METHODS = {
     const { session, signal } = context;
     const options = { ...(await context.queue()), client: await session.client('s3'), signal, onProgress: () => {} };
     const waiting = { leaseMs: tasksOf(context.cluster.spec).leaseMs, onWait: context.note };
-    const { got, rescued } = await getWithRescued({ ...options, ...wanted, waiting, name: id });
+    const { got, rescued } = await getWithRescued({ ...options, ...wanted, waiting, name: id }).catch((error) => {
+      throw error instanceof UserError ? new UserError(withKeywords(error.message)) : error;
+    });
     const { missing, hiddenNote } = got;
     context.note(rescued.text);
     if (hiddenNote !== null) context.note(hiddenNote);
     if (missing.length === 0) return;
     throw new Error(
-      `Could not download the ${wanted.what} of ${several(missing.map((one) => one.id))}. ${missing[0]?.why}`,
+      `Could not download the ${wanted.what} of ${several(missing.map((one) => one.id))}. ${withKeywords(missing[0]?.why ?? '')}`,
     );
   },
 
@@ -148,6 +150,15 @@ export const TASK_METHODS = {
     return ends.some(({ end }) => end.type === 'canceled');
   },
 };
+
+/** Replaces the flags in the advice of `tasks get` with Python's keywords. Whole commands remain for the shell. */
+const withKeywords = (text: string): string =>
+  text
+    .replace(
+      /(?<=\b(?:add|use|with|out) )--(checkpoint|force|kept|keep-files)(?: or --failed)?(?=[.,]| instead)/g,
+      (_, flag: string) => `${flag.replace('-', '_')}=True`,
+    )
+    .replace('--output FOLDER', 'output="FOLDER"');
 
 const inspect = async ({ queue, session, cluster, signal }: Context): Promise<InspectedQueue> =>
   openInspection({ ...(await queue()), session, spec: cluster.spec }, signal);
