@@ -71,6 +71,14 @@ def test_indexes_have_the_priority_of_their_tool(case, project, tmp_path):
         assert f"Would install acme-{expected}" in chosen
 
 
+@pytest.mark.skipif("SYNKTI_TEST_INDEXES" not in os.environ, reason="slow; set SYNKTI_TEST_INDEXES=1 to run it")
+def test_a_package_that_the_index_lacks_is_named(project, tmp_path):
+    write(Path("requirements.txt"), f"-i {tmp_path.as_uri()}\nacmee")
+    write(Path("main.py"), "")
+    ended = cli("run", "--local", "main.py")
+    assert "has no package called acmee. Check the name for typos." in ended.stderr
+
+
 def test_tasks_stay_within_the_visible_gpus(project, tmp_path, monkeypatch):
     script = 'for n in 0 1 2 3; do case "$1" in *uuid*) echo "8000, GPU-$n, L4" ;; *) echo 8000 ;; esac; done'
     write(tmp_path / "bin/nvidia-smi", f"#!/bin/sh\n{script}\n")

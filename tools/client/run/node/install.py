@@ -103,10 +103,12 @@ def explain(steps: dict[str, Any], command: list[str | Path], said: str) -> str:
     for pattern, cause in CAUSES.items():
         if re.search(pattern, said):
             return cause
-    if "not found in the package registry" in said and "PIP_INDEX_URL" in os.environ:
+    if missing := re.search(r"(\S+)\s+was\s+not\s+found\s+in\s+the\s+package\s+registry", said):
+        if "PIP_INDEX_URL" not in os.environ:
+            return f"The package index has no package called {missing[1]}. Check the name for typos.\n{steps['wayOut']}"
         return (
-            "A package does not exist in the index of PIP_INDEX_URL, which replaces PyPI. Check its name, or use"
-            f" PIP_EXTRA_INDEX_URL instead to search both.\n{steps['wayOut']}"
+            f"The index in PIP_INDEX_URL, which replaces PyPI, has no package called {missing[1]}. Check the name for"
+            f" typos, or use PIP_EXTRA_INDEX_URL instead to search both.\n{steps['wayOut']}"
         )
     if "No solution found" in said:
         return f"The listed versions contradict each other, or do not exist for this node.\n{steps['wayOut']}"
