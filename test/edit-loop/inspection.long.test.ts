@@ -40,7 +40,7 @@ it('a user looks into a member of an array', async () => {
   const get = (id: string) => lab.synkti('tasks', 'get', id, 'both', '--live', 'out/a');
   expect(await get('a-0')).toMatchObject({
     out: 'Copied out/a of a-0 into both: 1 file, 2 B; 2 B transferred.\n',
-    err: 'Copying out/a into the new folder both.\nNew tasks will not receive both unless you pass it to --data or --workdir.\n',
+    err: 'Copying out/a into the new folder both.\nNew tasks will not receive the folder both unless you pass it to --data or --workdir.\n',
   });
   expect(await get('a-1')).toMatchObject({
     code: 2,

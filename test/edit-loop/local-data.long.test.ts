@@ -52,7 +52,7 @@ it('extends an array after a checkout, but not with other data, and retries with
   await submit('sweep', ...DATA, '--array', '0');
   utimesSync(join(lab.directory, 'job/data/a'), 5, 5);
   const extended = await submit('sweep', ...DATA, '--array', '0-1');
-  expect(extended).toMatchObject({ code: 0, said: expect.stringContaining('The bucket already has job/data') });
+  expect(extended).toMatchObject({ code: 0, said: expect.stringContaining('Already uploaded job/data') });
   lab.write({ 'data/a': 'second' });
   expect(await submit('sweep', ...DATA, '--array', '0-2')).toMatchObject({ code: 2 });
   await lab.settle();

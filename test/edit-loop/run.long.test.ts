@@ -87,6 +87,13 @@ it('continues with the old settings, and with the new code and data', async () =
   expect((await lab.settle()).get('a-v2')?.spec?.deadline).toBeNull();
 });
 
+it('suggests a whole command instead of continuing a task that is done', async () => {
+  lab.write({ 'c.sh': 'echo again' });
+  await run('c', 'c.sh');
+  const [again = []] = (await run('d', '--continue', 'c')).advice;
+  expect(await lab.synkti(...again)).toMatchObject({ code: 0, out: 'again\n' });
+});
+
 it('downloads the failed members of a sweep apart, and continues it', async () => {
   lab.write({ 'a.sh': 'echo old $X > v; [ $X = a ]' });
   expect(await run('s', '--each', 'X=a,b', 'a.sh')).toMatchObject({ code: 1, out: '' });

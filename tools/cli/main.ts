@@ -88,11 +88,13 @@ export async function programFor(wanted: string | null): Promise<Command> {
   await addCommands(program, wanted);
   for (const command of program.commands) {
     command.exitOverride().copyInheritedSettings(program);
-    for (const one of [command, ...command.commands]) one.helpOption('-h, --help', 'Print this help.');
-    // The parser takes `--region` for a typo of the program's `--version` if a command has no such flag.
-    const own = (text: string): string => withOwnFlag(text.replace('\n(Did you mean --version?)', ''), command);
-    const help = `synkti help ${command.name()}`;
-    command.configureOutput({ outputError: (text, write) => write(complaint(own(text), help)) });
+    for (const one of [command, ...command.commands]) {
+      one.helpOption('-h, --help', 'Print this help.');
+      // The parser takes `--region` for a typo of the program's `--version` if a command has no such flag.
+      const own = (text: string): string => withOwnFlag(text.replace('\n(Did you mean --version?)', ''), one);
+      const help = `synkti help ${command.name()}${one === command ? '' : ` ${one.name()}`}`;
+      one.configureOutput({ outputError: (text, write) => write(complaint(own(text), help)) });
+    }
   }
   return program.configureHelp({ ...program.configureHelp(), formatHelp: overview });
 }
@@ -175,7 +177,7 @@ function checkCommand(argv: readonly string[], { local }: Selection): void {
   if (first !== 'help' || wanted === undefined || names.includes(wanted)) return;
   const close = suggestion(wanted.slice(0, 60), names);
   throw new UserError(
-    `Unknown command "${wanted.slice(0, 60)}".${close === '' ? ' To list all commands, run synkti help.' : close}`,
+    `Unknown command "${wanted.slice(0, 60)}".${close === '' ? ' To list all commands, run:\n  synkti help' : close}`,
   );
 }
 
@@ -186,9 +188,9 @@ function complaint(text: string, help: string): string {
     /missing required argument|too many arguments|unknown (command|option)/.test(message) &&
     !/Did you mean/.test(message);
   if (lost && help === 'synkti help run') {
-    return `${message}A flag of your program goes after its name, also with --continue.\nFor the flags of Synkti, see: ${help}\n`;
+    return `${message}Put your program's flags after its name, even with --continue.\nTo list Synkti's flags, run:\n  ${help}\n`;
   }
-  return lost ? `${message.trimEnd().replace(/\.$/, '')}; see: ${help}\n` : message;
+  return lost ? `${message}For help, run:\n  ${help}\n` : message;
 }
 
 const argumentTerm = (argument: Argument): string => {

@@ -114,7 +114,7 @@ async function followPage(user: User, shown: string): Promise<void> {
       `${id} installs no dependency`,
       JSON.stringify([first, result]),
     );
-    const isReused = again.includes('The bucket already has ./data') && `${await pieces()}` === `${stored}`;
+    const isReused = again.includes('Already uploaded ./data') && `${await pieces()}` === `${stored}`;
     check(isReused, `${id} uploads no data`, again);
   }
 

@@ -86,7 +86,7 @@ async function train(user: User): Promise<void> {
   const arn = await createSecret(user);
   const submit = `synkti submit --cluster rehearsal --workdir . --setup 'pip install -r requirements.txt' --secret TOKEN=${arn} --checkpoint ckpt --expected 2h`;
   const first = user.shell(`${submit} --id train -- python train.py`);
-  check(/^Uploaded \.: 7 files/m.test(first), 'submit uploads the folder without ignored files', first);
+  check(/^Uploaded this folder: 7 files/m.test(first), 'submit uploads the folder without ignored files', first);
 
   const log = user.start('synkti tasks logs -f train --cluster rehearsal');
   await log.shows(/^step 5$/m);
@@ -102,7 +102,7 @@ async function train(user: User): Promise<void> {
   check(code === 0 && /^trained$/m.test(printed), 'the task is done, and the log ends', printed);
 
   const again = user.shell(`${submit} --id again -- python train.py`);
-  check(/^The bucket already has \.: 7 files/m.test(again), 'the same folder is not uploaded again', again);
+  check(/^Already uploaded this folder: 7 files/m.test(again), 'the same folder is not uploaded again', again);
   user.shell('synkti tasks cancel again --cluster rehearsal');
 
   const key = await gossipKeyOf(user);

@@ -73,19 +73,24 @@ describe('the command line reports one sentence and exits with code 2 for', () =
     ['an unknown flag', ['rehearse', '--sed', '1'], "unknown option '--sed'\n(Did you mean --seed?)"],
     ['a flag of SkyPilot', ['submit', '--disk-size', '500'], "unknown option '--disk-size'\n(Did you mean --disk?)"],
     ['an unknown command', ['rehears'], "unknown command 'rehears'\n(Did you mean rehearse?)"],
-    ['a command like no other', ['frobnicate'], "unknown command 'frobnicate'; see: synkti help\n"],
+    ['a command like no other', ['frobnicate'], "unknown command 'frobnicate'\nFor help, run:\n  synkti help\n"],
     ['help of a mistyped command', ['help', 'statsu'], 'Unknown command "statsu". Did you mean "status"?'],
     [
       'help of no command',
       ['help', 'frobnicate'],
-      'Unknown command "frobnicate". To list all commands, run synkti help.',
+      'Unknown command "frobnicate". To list all commands, run:\n  synkti help',
     ],
     [
       'an unexpected argument',
       ['rehearse', 'now'],
       'Unexpected "now". To rehearse it, run: synkti rehearse --workload "now"',
     ],
-    ['a missing argument', ['completion'], "missing required argument 'shell'; see: synkti help completion"],
+    [
+      'a missing argument',
+      ['completion'],
+      "missing required argument 'shell'\nFor help, run:\n  synkti help completion",
+    ],
+    ['a missing argument of a subcommand', ['tasks', 'cancel'], '\n  synkti help tasks cancel\n'],
     [
       'two clusters',
       ['status', 'web', '--cluster', 'batch'],

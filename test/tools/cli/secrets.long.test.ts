@@ -80,7 +80,7 @@ describe('the commands', () => {
     ['secrets set BAD', Buffer.from([0xff]), 'not text'],
     ['secrets set BAD', 'x'.repeat(65_537), 'too long'],
     ['secrets set BAD --cluster web', 'planted', 'does not run tasks'],
-    ['secrets get BAD', '', 'see: synkti help secrets'],
+    ['secrets get BAD', '', 'synkti help secrets'],
     ['secrets --cluster web set BAD', 'planted', 'does not run tasks'],
     ['secrets delete BAD', '', 'has no secret BAD'],
     ['submit --secret BAD -- true', '', 'synkti secrets set BAD --cluster train'],

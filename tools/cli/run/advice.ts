@@ -29,8 +29,8 @@ export function commandWith({ flags, command, kept }: Typed, changes: TaskFlags)
   const added = variablesOf(changes);
   const earlier = variablesOf(flags).filter((one) => !added.map(nameOf).includes(nameOf(one)));
   const changed: TaskFlags = { ...flags, ...changes, env: [...earlier, ...added] };
-  if (changed.continue === undefined && kept.length > 0) {
-    return `${changesText(flags, changes)}, and add the settings listed under "As before"`;
+  if (changed.continue === undefined && kept.some((one) => one.startsWith('--'))) {
+    return `${changesText(flags, changes)}, and add everything that is listed under "As before"`;
   }
   // A value of --env can be a secret, which must not reach a build log.
   if (earlier.some((one) => one.includes('=') && nameOf(one) !== 'PYTHONPATH')) return changesText(flags, changes);

@@ -124,7 +124,7 @@ async function sweepTable(session: CommandSession, sweep: Submitted, views: read
 function resultsText(session: CommandSession, results: Results, { store, tasks, arrays }: Submitted): string {
   const { folder, what, files, bytes, unchangedOutput } = results;
   const hasFailed = results.tasks.some(({ state }) => state === 'failed');
-  const label = what === 'output' ? 'Results' : hasFailed ? 'Files that the failure left' : 'Files outside the output';
+  const label = what === 'output' ? 'Results' : hasFailed ? 'Files of the failed run' : 'Files outside the output';
   return [
     `${label}: ${folder} (${countText(files, 'file')}, ${showBytes(bytes)})\n`,
     unchangedOutput === null ? '' : `${unchangedText(unchangedOutput)}\n`,

@@ -180,7 +180,7 @@ const remove: Work = async (session, flags, words) => {
   const { cluster } = store;
   if (!(await deleteSecret(store, name))) {
     throw new UserError(
-      `Cluster "${cluster}" has no secret ${name} in ${session.region}. To see the names, run:\n  synkti secrets list --cluster ${cluster}`,
+      `Cluster "${cluster}" has no secret ${name}${session.local ? '' : ` in ${session.region}`}. To see the names, run:\n  synkti secrets list --cluster ${cluster}`,
     );
   }
   printResult(

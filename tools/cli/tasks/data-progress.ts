@@ -33,7 +33,7 @@ export function dataProgress(submission: Submission) {
 function uploadedText({ folder, files, bytes: all, pieces }: HashedData, sent: number): string {
   const what = `${folder}: ${countText(files.length, 'file')}, ${showBytes(all)}`;
   if (sent === pieces.reduce((sum, { bytes }) => sum + bytes, 0)) return `Uploaded ${what}.`;
-  return sent === 0 ? `The bucket already has ${what}.` : `Uploaded ${what}, of which ${showBytes(sent)} had changed.`;
+  return sent === 0 ? `Already uploaded ${what}.` : `Uploaded ${what}, of which ${showBytes(sent)} had changed.`;
 }
 
 /** Says where the first task that has the data finds it. */

@@ -100,7 +100,7 @@ export async function get(place: Records, operands: readonly string[], flags: Ge
 
 export function hideFromSubmissions(folder: string): void {
   if (hideDownload(folder))
-    writeError(`New tasks will not receive ${folder} unless you pass it to --data or --workdir.\n`);
+    writeError(`New tasks will not receive the folder ${folder} unless you pass it to --data or --workdir.\n`);
 }
 
 const MOST_ROWS = 50;

@@ -250,7 +250,7 @@ function memoryNote(ids: readonly string[]): string {
 export function uploadedText(packed: PackedFolder, isNew: boolean): string {
   const { folder, files, body, environments, sensitive } = packed;
   const what = `${countText(files, 'file')}, ${showBytes(body.length)}`;
-  const lines = [isNew ? `Uploaded ${folder}: ${what}.` : `The bucket already has ${folder}: ${what}.`];
+  const lines = [`${isNew ? 'Uploaded' : 'Already uploaded'} ${folder === '.' ? 'this folder' : folder}: ${what}.`];
   const notes = [
     ['Sent although they are ignored, because Git tracks them (.synktiignore can exclude them)', packed.tracked],
     ['Sent although they are ignored, because they tell Snakemake what is outdated', packed.records],

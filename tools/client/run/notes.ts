@@ -194,7 +194,9 @@ function lateFlagNotes(project: Project, command: readonly string[], script: str
     .map((word) => word.replace(/=.*/s, ''))
     .filter((word) => ours.includes(word) && project.findInCode(new RegExp(`${word}\\b`)) === undefined);
   if (script === undefined || late.length === 0) return [];
-  return [`${script} gets ${several(late)}. A flag for Synkti goes before the program.`];
+  return [
+    `${script} gets ${several(late)}, because Synkti passes on everything after the program. Put Synkti's flags before it.`,
+  ];
 }
 
 /** A script that takes only arguments gives the same result for each value of a sweep. */

@@ -89,7 +89,7 @@ export async function adviseOnModule(project: Project, wanted: Wanted, module: s
   const lack = wanted.hasSetup
     ? 'your setup does not install it'
     : source === null
-      ? 'no sent file lists its package'
+      ? 'no uploaded dependency file lists its package'
       : `the task did not get it from ${source.name}`;
   if (installed !== undefined && !wanted.active && !wanted.hasSetup && wanted.requirements === undefined) {
     const cleared = { ...(wanted.extra.length > 0 && { extra: [] }), ...(wanted.group.length > 0 && { group: [] }) };

@@ -127,7 +127,7 @@ it('does not take --region for a typo of --version', async () => {
   const result = [process.exitCode, spy.mock.calls.map(([text]) => text).join('')];
   spy.mockRestore();
   process.exitCode = undefined;
-  expect(result).toEqual([2, "synkti: unknown option '--region'; see: synkti help completion\n"]);
+  expect(result).toEqual([2, "synkti: unknown option '--region'\nFor help, run:\n  synkti help completion\n"]);
 });
 
 it('does not write through a link to a missing file', async () => {

@@ -159,7 +159,7 @@ it.each([
 
 it('names a flag of ours after the program, unless the code knows it', async () => {
   const { notes } = await plan({ 'a.py': 'add_argument("--gpus")' }, { command: ['a.py', '--local', '--gpus', '1'] });
-  expect(notes).toContain('a.py gets --local.');
+  expect(notes).toContain('a.py gets --local,');
 });
 
 it.each([
