@@ -9,6 +9,7 @@ import { FEATURES } from '../../core/tasks/queue/nodes/features.js';
 import type { TaskSpec } from '../../core/tasks/queue/task.js';
 import type { WorkerEffect, WorkerEvent } from '../../core/tasks/worker/port.js';
 import { monoMs, wallMs } from '../../core/time.js';
+import { labelsOf, withLabels } from '../../tools/client/tasks/labels.js';
 import { EPOCH, OPTIONS } from '../core/tasks/worker/bench.js';
 import { LEASE } from '../core/tasks/worker/samples.js';
 import { ModelS3 } from '../dst/world/s3.js';
@@ -92,6 +93,19 @@ describe.each(RELEASES)('a node of release $version', NEEDS_HISTORY, (release) =
       expect(outcome, feature).toMatchObject({ ran: ['plain'], changed: [] });
     }
   });
+
+  it('reads a plain task as the command line submits it', async () => {
+    const earlier = await earlierRelease(release);
+    const [spec = WITH_CPUS] = await withLabels([specFrom({ command: ['true'] })], [], { workloads: [] });
+    expect(earlier.parseTaskSpec(JSON.stringify(spec))).toMatchObject({ ok: true });
+  });
+});
+
+it('labels a task that release 0.1.0 would not read anyway', async () => {
+  const [withFeature = null] = await withLabels([WITH_CPUS], [], { workloads: [] });
+  const workloads = [{ kind: 'tasks', chunkedCheckpoints: true }] as never;
+  const [withChunks = null] = await withLabels([specFrom({ command: ['true'] })], [], { workloads });
+  expect([labelsOf(withFeature).user, labelsOf(withChunks).user]).toEqual([expect.any(String), expect.any(String)]);
 });
 
 it('lets release 0.5.0 read the record of a task with local data, and not run it', NEEDS_HISTORY, async () => {

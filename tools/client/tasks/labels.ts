@@ -1,11 +1,13 @@
 /**
  * Records who has submitted a task, and from which commit. Nothing verifies these labels, and no decision depends on them.
- * They need no feature, because nodes of all releases keep a key that they do not know.
+ * They need no feature, because nodes since 0.2.0 keep a key that they do not know. Release 0.1.0 rejects such a task.
  */
 import { execFile } from 'node:child_process';
 import { hostname, userInfo } from 'node:os';
 import { inParallel } from '../../../aws/parallel.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
+import type { Spec } from '../../../core/spec/spec.js';
+import { offersChunks } from '../../../core/tasks/chunks/feature.js';
 import { parseArrayPart } from '../../../core/tasks/queue/arrays/arrays.js';
 import { parseArrayKey } from '../../../core/tasks/queue/keys.js';
 import { MAX_SPEC_TEXT, parseTaskSpec } from '../../../core/tasks/queue/parse.js';
@@ -80,8 +82,16 @@ async function commitOf(packed: PackedFolder | undefined): Promise<Partial<Label
   return commit;
 }
 
+/** Labels must not hide a task from 0.1.0, which reads neither a task with features nor a cluster with chunks anyway. */
+const mayHaveLabels = (task: TaskSpec, cluster: Pick<Spec, 'workloads'>): boolean =>
+  (task.requires !== undefined || offersChunks(cluster)) && JSON.stringify(task).length <= MAX_SPEC_TEXT - SPARE_TEXT;
+
 /** A task gets the commit of the folder that it sends, or else that of the current one. */
-export async function withLabels(tasks: readonly TaskSpec[], folders: readonly PackedFolder[]): Promise<TaskSpec[]> {
+export async function withLabels(
+  tasks: readonly TaskSpec[],
+  folders: readonly PackedFolder[],
+  cluster: Pick<Spec, 'workloads'>,
+): Promise<TaskSpec[]> {
   const packed = new Map(folders.map((folder) => [folder.sha256, folder]));
   const folderOf = ({ workdir }: TaskSpec): PackedFolder | undefined => packed.get(workdir?.sha256 ?? '');
   const [user, found] = await Promise.all([
@@ -90,9 +100,7 @@ export async function withLabels(tasks: readonly TaskSpec[], folders: readonly P
   ]);
   const commits = new Map(found);
   return tasks.map((task) =>
-    JSON.stringify(task).length > MAX_SPEC_TEXT - SPARE_TEXT
-      ? task
-      : { ...task, labels: { user, ...commits.get(folderOf(task)) } },
+    mayHaveLabels(task, cluster) ? { ...task, labels: { user, ...commits.get(folderOf(task)) } } : task,
   );
 }
 
