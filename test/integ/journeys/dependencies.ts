@@ -56,7 +56,7 @@ dependencies:
 const codeOf = (word: string): string => `import os, six
 
 def main():
-    print("result: ${word}", six.__file__, os.stat(six.__file__).st_ctime_ns)
+    print("result: ${word}", os.path.realpath(six.__file__), os.stat(six.__file__).st_ctime_ns)
 `;
 
 interface Recipe {
