@@ -90,7 +90,7 @@ describe('times', () => {
     sh(COMMIT);
     expect(await submit('0-4', '--git')).toMatchObject({
       code: 2,
-      said: expect.stringContaining('the options of run'),
+      said: expect.stringContaining("run's flags"),
     });
     lab.write({ a: 'edited' });
     expect(await submit('0-4')).toMatchObject({ code: 2, said: expect.stringContaining('Changed: a ') });
