@@ -7,7 +7,6 @@ import { hostname, userInfo } from 'node:os';
 import { inParallel } from '../../../aws/parallel.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
 import type { Spec } from '../../../core/spec/spec.js';
-import { offersChunks } from '../../../core/tasks/chunks/feature.js';
 import { parseArrayPart } from '../../../core/tasks/queue/arrays/arrays.js';
 import { parseArrayKey } from '../../../core/tasks/queue/keys.js';
 import { MAX_SPEC_TEXT, parseTaskSpec } from '../../../core/tasks/queue/parse.js';
@@ -82,9 +81,11 @@ async function commitOf(packed: PackedFolder | undefined): Promise<Partial<Label
   return commit;
 }
 
-/** Labels must not hide a task from 0.1.0, which reads neither a task with features nor a cluster with chunks anyway. */
-const mayHaveLabels = (task: TaskSpec, cluster: Pick<Spec, 'workloads'>): boolean =>
-  (task.requires !== undefined || offersChunks(cluster)) && JSON.stringify(task).length <= MAX_SPEC_TEXT - SPARE_TEXT;
+/** Labels must not hide a task from 0.1.0. It cannot read a task with features anyway, nor a cluster with these options. */
+function mayHaveLabels(task: TaskSpec, { workloads }: Pick<Spec, 'workloads'>): boolean {
+  const isNewer = workloads.some((one) => one.kind === 'tasks' && (one.chunkedCheckpoints || one.inspection));
+  return (isNewer || task.requires !== undefined) && JSON.stringify(task).length <= MAX_SPEC_TEXT - SPARE_TEXT;
+}
 
 /** A task gets the commit of the folder that it sends, or else that of the current one. */
 export async function withLabels(
