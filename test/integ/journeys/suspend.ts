@@ -49,7 +49,7 @@ open("aligned.txt", "w").write(f"{number} {six.__version__}")
 
 async function moveRun(user: User): Promise<void> {
   const page = readFileSync(join(ROOT, 'docs/suspend.md'), 'utf8');
-  const [command = 'false'] = /^synkti run --suspend .*/m.exec(page) ?? [];
+  const [command = 'false'] = /^synkti run .*--suspend .*/m.exec(page) ?? [];
   user.write('project/align.py', ALIGN);
   user.write('project/requirements.txt', 'six==1.17.0\n');
   const run = user.start(command, join(user.folder, 'project'));
