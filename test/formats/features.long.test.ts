@@ -96,7 +96,8 @@ describe.each(RELEASES)('a node of release $version', NEEDS_HISTORY, (release) =
 
   it('reads a plain task as the command line submits it', async () => {
     const earlier = await earlierRelease(release);
-    const [spec = WITH_CPUS] = await withLabels([specFrom({ command: ['true'] })], [], { workloads: [] });
+    const workloads = [{ kind: 'tasks' }] as never;
+    const [spec = WITH_CPUS] = await withLabels([specFrom({ command: ['true'] })], [], { workloads });
     expect(earlier.parseTaskSpec(JSON.stringify(spec))).toMatchObject({ ok: true });
   });
 });
