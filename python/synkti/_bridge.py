@@ -55,7 +55,7 @@ def field_name(keyword: str) -> str:
 def task_fields(options: Mapping[str, Any]) -> dict[str, Any]:
     """Converts keywords to the fields of a task. Paths become absolute, because Node.js does not follow `os.chdir`."""
     fields = {field_name(name): value for name, value in options.items() if value is not None}
-    if isinstance(fields.get("secrets"), (str, list, tuple, set)):
+    if isinstance(fields.get("secrets"), (str, list, tuple, set)) and fields["secrets"]:
         raise UsageError('secrets must be a dict. To pass a stored secret, use secrets={"API_TOKEN": None}.')
     if "data" in fields:
         entries = [fields["data"]] if isinstance(fields["data"], (str, os.PathLike)) else fields["data"]

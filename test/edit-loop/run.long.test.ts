@@ -89,7 +89,8 @@ it('continues with the old settings, and with the new code and data', async () =
 
 it('suggests a whole command instead of continuing a task that is done', async () => {
   lab.write({ 'c.sh': 'echo again' });
-  await run('c', 'c.sh');
+  expect((await run('c', 'c.sh')).said).toContain('There are no files to download.');
+  expect((await run('d', '--continue', 'c', '--env', 'A=hidden')).said).toContain('listed under "As before"');
   const [again = []] = (await run('d', '--continue', 'c')).advice;
   expect(await lab.synkti(...again)).toMatchObject({ code: 0, out: 'again\n' });
 });

@@ -29,11 +29,13 @@ export function commandWith({ flags, command, kept }: Typed, changes: TaskFlags)
   const added = variablesOf(changes);
   const earlier = variablesOf(flags).filter((one) => !added.map(nameOf).includes(nameOf(one)));
   const changed: TaskFlags = { ...flags, ...changes, env: [...earlier, ...added] };
-  if (changed.continue === undefined && kept.some((one) => one.startsWith('--'))) {
+  // A value of --env can be a secret, which must not reach a build log.
+  const hasValues = earlier.some((one) => one.includes('=') && nameOf(one) !== 'PYTHONPATH');
+  // A whole command includes the inherited program, but not the inherited flags.
+  if (changed.continue === undefined && kept.some((one) => hasValues || one.startsWith('--'))) {
     return `${changesText(flags, changes)}, and add everything that is listed under "As before"`;
   }
-  // A value of --env can be a secret, which must not reach a build log.
-  if (earlier.some((one) => one.includes('=') && nameOf(one) !== 'PYTHONPATH')) return changesText(flags, changes);
+  if (hasValues) return changesText(flags, changes);
   return ['synkti', 'run', ...flagWords(changed), ...asWritten(command)].map(shellWord).join(' ');
 }
 

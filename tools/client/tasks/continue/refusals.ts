@@ -57,7 +57,7 @@ function cancelCost(open: readonly TaskView[]): string {
     .filter(({ state, lease }) => state === 'running' && lease?.checkpoint === null)
     .map(({ id }) => id);
   const none = unsaved.length === 0 ? '' : ` No checkpoint of ${several(unsaved, 3)} has been uploaded yet.`;
-  return `Canceling keeps the last save that the program marked as complete, as synkti.checkpoint does. Without such a save, it keeps only the last uploaded checkpoint.${none}`;
+  return `With --keep-files, canceling keeps the last save that the program has marked as complete, which includes any save of synkti.checkpoint. Otherwise, only the last uploaded checkpoint is kept.${none}`;
 }
 
 /** @param old the latest runs that the name stands for */
