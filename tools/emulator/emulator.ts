@@ -12,6 +12,7 @@ import { Samples } from './cloudwatch/samples.js';
 import { cloudwatchService } from './cloudwatch/service.js';
 import { ServiceMetrics } from './cloudwatch/service-metrics.js';
 import { type Ec2Controls, ec2Controls } from './ec2/controls.js';
+import { freeTierService } from './ec2/free-tier.js';
 import { setCapacity } from './ec2/model/pools.js';
 import { NEW_ACCOUNT } from './ec2/model/quotas.js';
 import { createModel, DEFAULT_EC2 } from './ec2/model/state.js';
@@ -261,6 +262,7 @@ function servicesOf(
       consoleOf: (instanceId) => machines?.consoleOf(instanceId) ?? '',
     }),
     serviceQuotasService(model, clock.wall),
+    freeTierService(model),
     elbv2Service(elb),
     cloudwatchService({
       now: clock.wall,

@@ -1,9 +1,7 @@
-/** Reads KMS keys with signed requests, because two calls do not justify another SDK client. */
+/** Reads KMS keys. */
 import { z } from 'zod';
-import { rememberCall } from '../../../aws/failed-call.js';
 import { serviceUrl } from '../../../aws/hosts.js';
-import { signedCall } from '../../../aws/signed-call.js';
-import { jsonIn } from '../../../core/text/json.js';
+import { callJson } from '../account/json-call.js';
 import type { Session } from '../account/session.js';
 
 const TIMEOUT_MS = 20_000;
@@ -23,28 +21,8 @@ export const readKeyPolicy = async (session: Session, KeyId: string): Promise<st
   z.object({ Policy: z.string() }).parse(await callKms(session, 'GetKeyPolicy', { KeyId, PolicyName: 'default' }))
     .Policy;
 
-const failure = z.object({ __type: z.string(), message: z.string().default('') });
-
-/** Sends one request to KMS. It throws a failure in the form of the SDK's errors. */
-async function callKms(session: Session, action: string, input: object): Promise<unknown> {
-  const { region, endpoint } = session;
-  try {
-    const response = await signedCall({
-      service: 'kms',
-      region,
-      credentials: (await session.client('sts')).config.credentials,
-      url: new URL(endpoint ?? serviceUrl('kms', region)),
-      headers: { 'content-type': 'application/x-amz-json-1.1', 'x-amz-target': `TrentService.${action}` },
-      body: JSON.stringify(input),
-      signal: AbortSignal.timeout(TIMEOUT_MS),
-    });
-    const answer = jsonIn(await response.text());
-    if (response.ok) return answer;
-    const { __type: type = `Http${response.status}`, message = '' } = failure.safeParse(answer).data ?? {};
-    const name = type.replace(/.*#/, '');
-    throw Object.assign(new Error(message), { name, $metadata: { httpStatusCode: response.status } });
-  } catch (error) {
-    rememberCall(error, { service: 'kms', action, input });
-    throw error;
-  }
+function callKms(session: Session, action: string, input: object): Promise<unknown> {
+  const { region } = session;
+  const kms = { name: 'kms', region, url: serviceUrl('kms', region), targetPrefix: 'TrentService' };
+  return callJson(session, { ...kms, jsonVersion: '1.1', timeoutMs: TIMEOUT_MS }, action, input);
 }

@@ -9,7 +9,7 @@ import { action, type Output, oneOf, pick, supported } from '../wire/action.js';
 import { AwsError, missingParameter } from '../wire/error.js';
 import type { QueryAction } from '../wire/query-service.js';
 import type { Ec2Host } from './host.js';
-import { regionLacks } from './model/account.js';
+import { FREE_TYPES, regionLacks } from './model/account.js';
 import { CATALOGUE, fits, type TypeInfo } from './model/catalogue.js';
 import { named, page } from './model/describe.js';
 import type { Pool } from './model/types.js';
@@ -105,7 +105,7 @@ function typeOutput({ accelerator, ...info }: TypeInfo): Output<InstanceTypeInfo
   return {
     InstanceType: info.instanceType,
     CurrentGeneration: info.current,
-    FreeTierEligible: false,
+    FreeTierEligible: FREE_TYPES.includes(info.instanceType),
     SupportedUsageClasses: ['on-demand', 'spot'],
     SupportedVirtualizationTypes: ['hvm'],
     BareMetal: false,

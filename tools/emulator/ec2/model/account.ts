@@ -7,7 +7,7 @@ import { AwsError } from '../../wire/error.js';
 import type { CapacityType, Ec2Model } from './types.js';
 
 /** The types that the Free plan allows. */
-const FREE_TYPES = ['c7i-flex.large', 'm7i-flex.large', 't3.micro', 't3.small', 't4g.micro', 't4g.small'];
+export const FREE_TYPES = ['c7i-flex.large', 'm7i-flex.large', 't3.micro', 't3.small', 't4g.micro', 't4g.small'];
 
 /** Returns the error for a launch of this type, or null if no lock forbids the launch. */
 export function lockError(
