@@ -2,14 +2,13 @@
  * The interface between a node's decisions (`stepNode` in node.ts) and their host, which is the agent process or a
  * fault schedule. The host sends events, and carries out the effects that each step returns.
  */
-
-import type { NodeCall, Outcome } from '../cloud/calls.js';
 import type { GossipEffect, GossipEvent } from '../gossip/gossip.js';
 import type { WorkloadHealth } from '../gossip/member.js';
 import type { Signal } from '../interruption/signals.js';
 import type { LogFields, LogLevel } from '../log.js';
 import type { OpenTasks } from '../scaling/demand.js';
 import type { OnDemandWish } from '../spec/on-demand.js';
+import type { IndexOutage, IndexOutage } from '../tasks/worker/port.js';
 
 export type NodeEvent =
   /** A `tick` says that `nextDeadlineMs` has passed. The other gossip events come from the network. */
@@ -53,6 +52,8 @@ export interface Publication {
   readonly immovableKeys?: readonly string[];
   /** The number of tasks whose inputs a successor has yet to fetch (tasks/worker/drain/prepare.ts). It defaults to 0. */
   readonly unpreparedTasks?: number;
+  /** Present while the successor cannot download the packages of a task. */
+  readonly indexOutage?: IndexOutage | undefined;
 }
 
 /** The host's measurements of the load. A value is null if it is unknown. */

@@ -14,9 +14,10 @@ import type { ReleaseRecord } from '../release/record.js';
 import type { Provisioning } from '../slots/provisioning-state.js';
 import type { OnDemandWish } from '../spec/on-demand.js';
 import type { Spec } from '../spec/spec.js';
+import type { IndexOutage } from '../tasks/worker/port.js';
 import { after, type MonoMs, type WallMs } from '../time.js';
 import { Calls } from './calls-state.js';
-import type { BlockedDisruption, Postponement, RollingUpdate, TaskWait } from './drain/disruption-state.js';
+import type { BlockedDisruption, IndexWait, Postponement, RollingUpdate, TaskWait } from './drain/disruption-state.js';
 import { RepairState } from './health/repair-state.js';
 import { initialWorkloadState, type Target, type WorkloadState } from './health/workload-state.js';
 import { type OwnTag, type PhaseTag, type TagState, UNWRITTEN_PHASE_TAG, unwrittenTags } from './peers/tag-state.js';
@@ -173,6 +174,8 @@ export class NodeState {
   immovableTasks = 0;
   /** The number of tasks whose inputs a successor has yet to fetch. */
   unpreparedTasks = 0;
+  /** Set while the successor cannot download the packages of a task. */
+  indexOutage: IndexOutage | null = null;
   /** When each task that cannot move started, by key and oldest first, and how the last one ended: see long-tasks.ts. */
   readonly longTasks = { starts: new Map<string, { nowMs: MonoMs; wallMs: WallMs }>(), wasLastShort: false };
 
@@ -217,6 +220,8 @@ export class NodeState {
   blockedDisruption: BlockedDisruption | null = null;
   /** Set while a voluntary drain waits for tasks that cannot move. */
   taskWait: TaskWait | null = null;
+  /** Set once a planned move has waited for a package index. */
+  indexWait: IndexWait | null = null;
   /** Set from the release of an idle replacement until the next one takes over. */
   postponement: Postponement | null = null;
 

@@ -30,6 +30,8 @@ const LAN = {
   tagIntervalMs: 60_000,
   /** How long a replacement must be healthy before the old node drains. */
   replacementSettleMs: 20_000,
+  /** The first pause before another replacement, after one could not reach a package index. It doubles four times. */
+  indexRetryMs: 120_000,
   /** How long a workload must be unhealthy before it counts as broken. A lower value replaces restarting nodes. */
   brokenMs: 60_000,
   /** How long a node must be healthy with a new version to prove it. A higher value catches later crashes. */
@@ -78,6 +80,7 @@ export const NODE_TIMINGS: Readonly<Record<'lan' | 'local', NodeTimings>> = {
     partitionSettleMs: 3_000,
     tagIntervalMs: 5_000,
     replacementSettleMs: 2_000,
+    indexRetryMs: 10_000,
     brokenMs: 6_000,
     provingMs: 10_000,
     proofPollMs: 1_000,

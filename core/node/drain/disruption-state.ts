@@ -36,7 +36,7 @@ export interface BlockedDisruption {
    * - `paused`: the policy has paused voluntary disruptions.
    * - `on-demand-request`: a task needs this on-demand node.
    * - `stopped`: the update has halted.
-   * - `tasks`: the node waits for tasks that cannot move.
+   * - `tasks`: the node waits for tasks that cannot move, or for its successor to fetch their inputs.
    * - `backoff`: the earlier nodes of the slot were replaced early too.
    * - `limit`: the limit on launches leaves no room for the replacement.
    */
@@ -59,6 +59,21 @@ export interface Postponement {
   readonly revision: string;
   /** When the node gives up on the next replacement and takes tasks again, or `NEVER` while the launch is postponed. */
   readonly cordonEndMs: MonoMs;
+}
+
+/** A planned move's wait for a package index: see tasks.ts. It outlasts the replacements that are released meanwhile. */
+export interface IndexWait {
+  readonly sinceMs: MonoMs;
+  /** The last step in which the move waited. */
+  readonly stepNumber: number;
+  /** The last release of an idle replacement. It is absent if there has been none. */
+  readonly release?: {
+    readonly count: number;
+    /** When the next replacement is due. */
+    readonly retryMs: MonoMs;
+    /** The node's `newestTaskAt` at the release. */
+    readonly newestTaskAt: number;
+  };
 }
 
 /** A voluntary drain's wait for tasks that cannot move: see tasks.ts. */

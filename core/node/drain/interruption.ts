@@ -37,7 +37,7 @@ import { type LeaveFields, leave } from './draining.js';
 import { longTasksSinceMs } from './long-tasks.js';
 import { isEarlyReplacementPaused } from './rebalance-pause.js';
 import { blockDisruption, isDisruptionAllowed } from './safety.js';
-import { areTasksMovable, isSuccessorPrepared } from './tasks.js';
+import { areTasksMovable, isSuccessorPrepared, type WaitFields } from './tasks.js';
 
 /** The number of unclear responses in a row from the metadata service at which the node logs a warning. */
 const UNCLEAR_RESPONSES_TO_LOG = 3;
@@ -95,7 +95,7 @@ function applyChange(state: Writable<SignalFields>, change: InterruptionChange, 
 
 /** Lets risks expire, prepares for a current one, and starts a drain if the slot no longer needs this node. */
 export function reconcileInterruption(
-  state: Writable<'healthyReplacements' | 'failedReplacements' | 'blockedDisruption' | 'taskWait' | SignalFields>,
+  state: Writable<'healthyReplacements' | 'failedReplacements' | WaitFields | SignalFields>,
   step: Step,
 ): void {
   applyChanges(state, expire(state.interruption, step), step);
@@ -194,7 +194,7 @@ export function replacementSettledMs(state: ReadonlyState): MonoMs {
 }
 
 /** Starts a drain if another node has this slot, or if the slot was removed. */
-function leaveIfUnneeded(state: Writable<'blockedDisruption' | 'taskWait' | LeaveFields>, step: Step): void {
+function leaveIfUnneeded(state: Writable<WaitFields | LeaveFields>, step: Step): void {
   const { id, slotLaunch } = state.identity;
   // An unhealthy node that releases its standby node lets that node take over instead.
   const keepsStandby = state.standby === 'keep' || (state.standby === 'release' && state.meta.workload === 'healthy');
@@ -209,7 +209,7 @@ function leaveIfUnneeded(state: Writable<'blockedDisruption' | 'taskWait' | Leav
 }
 
 /** True if this node may drain in favor of its healthy replacement. Otherwise, the reason is recorded. */
-const isHandOverAllowed = (state: Writable<'blockedDisruption' | 'taskWait'>, step: Step): boolean =>
+const isHandOverAllowed = (state: Writable<WaitFields>, step: Step): boolean =>
   !isNeededOnDemand(state, step) &&
   isReplicaLossAllowed(state, 'replace', step) &&
   areTasksMovable(state, 'replace', step) &&

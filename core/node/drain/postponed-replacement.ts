@@ -2,27 +2,51 @@
  * Saves the cost of a replacement that is idle while this node waits for tasks that cannot move. The sizer finds such
  * slots (scaling/sizer-placement.ts). This node then releases the replacement like a standby node, and stays cordoned. It
  * launches another one when its wait ends, when the sizer finds a task for it, or when a new version needs a trial.
+ *
+ * The same happens to an idle replacement that cannot reach a package index. Only another replacement can show that the
+ * index is back, so the node launches one after growing pauses, and as soon as a new task is submitted.
  */
 import { liveMembers } from '../../gossip/gossip.js';
 import { hasEarlierRules } from '../../gossip/rules.js';
 import { wantedRevision } from '../../spec/revision.js';
-import { slotsOf } from '../../spec/spec.js';
+import { runsOnlyTasks, slotsOf } from '../../spec/spec.js';
 import { after, earliest, NEVER } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { launchOwnReplacement, noteSoundReplacement } from '../launch/own-replacement.js';
 import { findReplacement } from '../peers/membership.js';
 import { hasLostPlaceInBatch } from '../release/batch.js';
 import type { Step } from '../step.js';
-import { areTasksMovable, isWaitingForTasks } from './tasks.js';
+import { areTasksMovable, isWaitingForTasks, type WaitFields, waitsForIndex } from './tasks.js';
 
 /** A deciding node of an earlier release copies the list, and so would never end the postponement for a new task. */
 const isPostponed = ({ spec, identity, gossip }: ReadonlyState): boolean =>
   spec.postponedSlots?.includes(identity.slotLaunch.slot) === true && !hasEarlierRules(liveMembers(gossip));
 
+const MAX_DOUBLINGS = 4;
+
+/** True if the move waits for a package index, and the replacement has nothing to do. That of a service is never idle. */
+const isIdleWithoutIndex = ({ indexWait, indexOutage, stepNumber, spec }: ReadonlyState): boolean =>
+  indexWait?.stepNumber === stepNumber && indexOutage === 'idle' && runsOnlyTasks(spec);
+
+function startIndexPause(state: Writable<'indexWait'>, step: Step): void {
+  const { indexWait, newestTaskAt, timings } = state;
+  if (indexWait === null) return;
+  const count = indexWait.release?.count ?? 0;
+  const retryMs = after(step.nowMs, timings.indexRetryMs * 2 ** Math.min(count, MAX_DOUBLINGS));
+  state.indexWait = { ...indexWait, release: { count: count + 1, retryMs, newestTaskAt } };
+}
+
+/** It keeps up the wait, and its reason in the status, also while the next replacement boots. */
+function isInIndexPause(state: Writable<WaitFields>, step: Step): boolean {
+  const release = state.indexWait?.release;
+  // Without a successor, each task that needs one counts as unprepared.
+  const needsIndex = state.unpreparedTasks > 0 || state.indexOutage !== null;
+  if (release === undefined || !needsIndex || !waitsForIndex(state, step)) return false;
+  return release.newestTaskAt === state.newestTaskAt && step.scheduleIfFuture(release.retryMs);
+}
+
 export function reconcilePostponement(
-  state: Writable<
-    'postponement' | 'update' | 'standby' | 'failedReplacements' | 'provisionings' | 'taskWait' | 'blockedDisruption'
-  >,
+  state: Writable<'postponement' | 'update' | 'standby' | 'failedReplacements' | 'provisionings' | WaitFields>,
   step: Step,
 ): void {
   const { spec, identity } = state;
@@ -31,20 +55,27 @@ export function reconcilePostponement(
     return;
   }
   // An unhealthy node needs its replacement, and so does one that EC2 may end soon.
-  const mayWait = isPostponed(state) && state.meta.workload === 'healthy' && state.interruption.risk === null;
+  const mayWait = state.meta.workload === 'healthy' && state.interruption.risk === null;
   const replacement = findReplacement(state);
   const isIdle = replacement?.meta.workload === 'healthy' && isWaitingForTasks(state);
-  if (mayWait && isIdle && state.standby === 'none' && !areTasksMovable(state, 'replace', step)) {
+  const isUseless = (): boolean =>
+    isIdleWithoutIndex(state) || (isPostponed(state) && !areTasksMovable(state, 'replace', step));
+  if (mayWait && isIdle && state.standby === 'none' && isUseless()) {
+    if (isIdleWithoutIndex(state)) startIndexPause(state, step);
     state.standby = 'release';
     state.postponement = { revision: wantedRevision(spec), cordonEndMs: NEVER };
     // The replacement has not failed, so the next launch does not back off.
     noteSoundReplacement(state, replacement.meta.slotLaunch.generation);
     step.log('info', 'replacement-postponed', { instance: replacement.id });
   }
-  if (state.postponement === null) return;
+  if (state.postponement === null) {
+    if (replacement === null && state.update?.isHalted !== false) state.indexWait = null;
+    return;
+  }
   const { revision, cordonEndMs } = state.postponement;
-  const isWaiting = !areTasksMovable(state, 'replace', step);
-  if (cordonEndMs === NEVER && mayWait && isWaiting && revision === wantedRevision(spec)) return;
+  const isWaiting = !areTasksMovable(state, 'replace', step) && isPostponed(state);
+  const isPausing = (cordonEndMs === NEVER || replacement?.meta.workload !== 'healthy') && isInIndexPause(state, step);
+  if (cordonEndMs === NEVER && mayWait && (isWaiting || isPausing) && revision === wantedRevision(spec)) return;
   // The cluster may have grown toward its limits meanwhile. The node then takes tasks again, and waits for its turn.
   if (cordonEndMs === NEVER && hasLostPlaceInBatch(state, step)) {
     state.postponement = null;

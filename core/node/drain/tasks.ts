@@ -19,6 +19,9 @@ export const STOP_GRACE_MS = 20_000;
 /** Both nodes cost money while the successor prepares. After this time, it finishes that while the programs wait. */
 export const MAX_PREPARATION_WAIT_MS = 10 * MINUTE_MS;
 
+/** The fields that a wait before a planned drain changes. */
+export type WaitFields = 'taskWait' | 'indexWait' | 'blockedDisruption';
+
 /**
  * Returns when the tasks of a draining node must have uploaded their state. It is null if neither a notice nor a stop
  * request sets a deadline, in which case the tasks get {@link MAX_STOP_MS}.
@@ -62,19 +65,38 @@ export function areTasksMovable(
  * keep running during the wait, and the node is cordoned. A sick node and a rollback do not wait, because they are urgent.
  * @param dueMs when the drain would start without this wait
  */
-export function isSuccessorPrepared(
-  state: Writable<'taskWait' | 'blockedDisruption'>,
-  dueMs: MonoMs,
-  step: Step,
-): boolean {
-  const { unpreparedTasks, spec, meta, repair, update, release } = state;
-  if (unpreparedTasks === 0 || meta.workload !== 'healthy' || repair.isReplacing || dueMs === NEVER) return true;
-  if (update !== null && isRestored(spec, release.record)) return true;
+export function isSuccessorPrepared(state: Writable<WaitFields>, dueMs: MonoMs, step: Step): boolean {
+  const { unpreparedTasks, spec } = state;
+  if (dueMs === NEVER) return true;
+  if (state.indexOutage !== null && waitsForIndex(state, step)) return false;
+  if (unpreparedTasks === 0 || isMoveUrgent(state)) return true;
   if (!step.scheduleIfFuture(after(dueMs, Math.min(MAX_PREPARATION_WAIT_MS, spec.policy.taskWaitMs)))) return true;
   state.taskWait = { sinceMs: state.taskWait?.sinceMs ?? step.nowMs, stepNumber: state.stepNumber };
   const tasks = countText(unpreparedTasks, 'task');
   const reason = `The node takes no new tasks, and waits until its replacement has fetched the inputs of ${tasks}.`;
   return blockDisruption(state, 'replace', 'tasks', reason, step);
+}
+
+const isMoveUrgent = ({ meta, repair, update, spec, release }: ReadonlyState): boolean =>
+  meta.workload !== 'healthy' || repair.isReplacing || (update !== null && isRestored(spec, release.record));
+
+/**
+ * Makes a planned move wait because a successor could not reach a package index, and returns false if it must not wait.
+ * The tasks would be stopped here, and could not start there. Earlier waits of the move count toward `policy.taskWaitMs`.
+ */
+export function waitsForIndex(state: Writable<WaitFields>, step: Step): boolean {
+  const { indexWait, taskWait, stepNumber, spec } = state;
+  if (isMoveUrgent(state)) return false;
+  const sinceMs = indexWait?.sinceMs ?? taskWait?.sinceMs ?? step.nowMs;
+  if (!step.scheduleIfFuture(after(sinceMs, spec.policy.taskWaitMs))) {
+    // The wait for other tasks can have ended before, and a later replacement must not start a new one.
+    state.indexWait ??= { sinceMs, stepNumber: 0 };
+    return false;
+  }
+  state.indexWait = { ...indexWait, sinceMs, stepNumber };
+  state.taskWait = { sinceMs: taskWait?.sinceMs ?? step.nowMs, stepNumber };
+  const reason = 'The node takes no new tasks, and waits because its replacement cannot reach the package index.';
+  return !blockDisruption(state, 'replace', 'tasks', reason, step);
 }
 
 /**

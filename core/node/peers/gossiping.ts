@@ -95,6 +95,7 @@ export function handlePublication(
     | 'tasks'
     | 'immovableTasks'
     | 'unpreparedTasks'
+    | 'indexOutage'
     | 'longTasks'
   >,
   report: Publication,
@@ -121,6 +122,7 @@ export function handlePublication(
   state.tasks = report.tasks ?? null;
   state.immovableTasks = report.immovableTasks ?? 0;
   state.unpreparedTasks = report.unpreparedTasks ?? 0;
+  state.indexOutage = report.indexOutage ?? null;
   trackImmovableTasks(state, report.immovableKeys ?? [], step);
   const nextPublishMs = isUrgent ? step.nowMs : state.resources.nextPublishMs;
   state.resources = { ...state.resources, current, nextPublishMs };

@@ -53,7 +53,13 @@ export type WorkerEvent =
   /** A peer's response to the `ask` effect with this ID, or null if none arrived in time. */
   | { readonly type: 'answered'; readonly id: number; readonly note: PeerMessage | null }
   /** The outcome of the `prepare-inputs` effect with this ID. `problem` is null if the host has all inputs. */
-  | { readonly type: 'inputs-prepared'; readonly id: number; readonly problem: string | null }
+  | {
+      readonly type: 'inputs-prepared';
+      readonly id: number;
+      readonly problem: string | null;
+      /** True if the problem is that the task's packages could not be downloaded. */
+      readonly isIndexDown?: boolean;
+    }
   /** Before its program starts, a continued task has copied the checkpoint of its source, as its own first one. */
   | ({ readonly type: 'checkpoint-inherited'; readonly checkpoint: CheckpointRef } & ExecutionId)
   /** A carried member has the files of its source. It runs no program, so this takes the place of `task-ended`. */
@@ -146,6 +152,9 @@ export type WorkerEvent =
   | ({ readonly type: 'output-failed'; readonly why: string; readonly isNodeProblem: boolean } & ExecutionId)
   /** The host has done what it could for `keep-files`. */
   | ({ readonly type: 'files-kept' } & ExecutionId);
+
+/** Whether a successor that cannot reach a package index has tasks of its own. */
+export type IndexOutage = 'idle' | 'busy';
 
 export type KeepReason = 'failure' | 'empty-output' | 'cancel' | 'interruption';
 
@@ -309,6 +318,8 @@ export type WorkerEffect =
       readonly immovableKeys: readonly string[];
       /** The number of tasks whose inputs a successor has yet to fetch: see drain/prepare.ts. */
       readonly unpreparedTasks: number;
+      /** Present while the successor cannot download the packages of a task. */
+      readonly indexOutage?: IndexOutage | undefined;
     }
   /** Reports a change in whether this node can run tasks: see node-problem.ts. */
   | { readonly type: 'health'; readonly health: 'healthy' | 'unhealthy' }

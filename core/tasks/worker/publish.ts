@@ -2,7 +2,7 @@
 import { after } from '../../time.js';
 import { SECOND_MS } from '../../units.js';
 import { isMovable } from '../queue/nodes/movable.js';
-import { countUnpreparedTasks } from './drain/prepare.js';
+import { countUnpreparedTasks, findIndexOutage } from './drain/prepare.js';
 import { acceptsTasks, freeResources, isOnDemandNode } from './resources.js';
 import type { OwnedTask } from './running/task-state.js';
 import type { Capacity, WorkerState } from './state.js';
@@ -32,6 +32,7 @@ export function reconcilePublish(state: WorkerState): void {
     immovableTasks: immovable.length,
     immovableKeys: immovable.map(({ key }) => key),
     unpreparedTasks: countUnpreparedTasks(state),
+    indexOutage: findIndexOutage(state),
   };
   const json = JSON.stringify(record);
   if (lastPublished?.json === json) return;

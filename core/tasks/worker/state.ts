@@ -218,6 +218,8 @@ export interface Preparation {
   readonly spec: TaskSpec;
   status: 'waiting' | 'running' | 'prepared' | 'failed';
   expiresMs: MonoMs;
+  /** When a failed preparation may start again. It is present from a failure of the package index until another outcome. */
+  retryMs?: MonoMs | undefined;
 }
 
 interface TransferredLease {

@@ -277,7 +277,7 @@ function handleEvent(state: WorkerState, event: WorkerEvent): void {
       handlePeerMessage(state, event.connection, event.from, event.note);
       return;
     case 'inputs-prepared':
-      handleInputsPrepared(state, event.id, event.problem);
+      handleInputsPrepared(state, event);
       return;
     case 'bandwidth':
       if (event.bytesPerSecond > 0) state.bytesPerSecond = event.bytesPerSecond;

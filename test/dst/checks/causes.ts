@@ -128,6 +128,12 @@ export const hasImmovableTask = (world: World, node: Node): boolean =>
     (task) => task.starts.at(-1)?.node === node && unsavedWorkMs(world, task) >= 10 * MINUTE_MS,
   );
 
+/** The manual gives a node 32 minutes to notice that the package index is back. */
+const needsMissingIndex = ({ setup, queue }: World, { machine }: Node): boolean =>
+  setup.indexDownMs > 0 &&
+  queue.nowMs < setup.indexDownMs + 32 * MINUTE_MS &&
+  (machine?.bridge?.worker.programs.running().length ?? 0) > 0;
+
 /**
  * These nodes should go, but run tasks that cannot move. Once a node could drain, because its slot is gone or has another
  * node that serves, that counts for at most `taskWaitTime`.
@@ -136,7 +142,7 @@ export function waitForTasks(world: World, nodes: readonly Node[]): Cause[] {
   const { spec, queue } = world;
   const waiting = nodes.filter(
     (node) =>
-      hasImmovableTask(world, node) &&
+      (hasImmovableTask(world, node) || needsMissingIndex(world, node)) &&
       (node.dispensableMs === null || queue.nowMs - node.dispensableMs < spec.policy.taskWaitMs),
   );
   const isNamedBy = ({ kind, nodes: named }: Issue): boolean =>

@@ -13,5 +13,6 @@ export function withPreparations(seed: number, story: Story): Story {
   );
   const time = dice.pick('5s', '30s', '90s', '90s', '3m');
   const setup = `aws prepare=${time} preparations=${dice.pick('work', 'work', 'work', 'fail', 'hang')}`;
-  return { ...story, lines: [setup, ...lines] };
+  const outage = dice.chance(0.25) ? ` index-down=${dice.pick('5m', '15m', '40m')}` : '';
+  return { ...story, lines: [setup + outage, ...lines] };
 }

@@ -11,6 +11,9 @@ import type { Setup } from './setup.js';
 /** With all inputs in the cache, the agent still lists the data, reads the versions, and copies the working folder. */
 export const WARM_START_MS = 500;
 
+/** The installer's own tries, and the node's repetitions. */
+const INDEX_FAILURE_MS = 40_000;
+
 /** The data URL of a project. */
 export const folderOf = (project: string): string => `s3://dst-data/${project}`;
 
@@ -32,18 +35,21 @@ export class Inputs {
     this.#setup = setup;
   }
 
-  /** Fetches the inputs of a peer's task. `aws preparations=` lets that fail or hang. */
+  /** Fetches the inputs of a peer's task. `aws preparations=` lets that fail or hang, and `aws index-down=` for a while. */
   prepare(id: number, spec: TaskSpec, deliver: (event: WorkerEvent) => void): void {
     if (this.#preparing.size > 0) throw new Violation('No harm', 'a node prepares for two tasks at once');
     if (this.#machine.bridge?.worker.state.drain) throw new Violation('No harm', 'a draining node prepares for a task');
     this.#preparing.add(id);
-    const end = (problem: string | null): void => {
+    const end = (problem: string | null, isIndexDown = false): void => {
       this.#preparing.delete(id);
-      deliver({ type: 'inputs-prepared', id, problem });
+      deliver({ type: 'inputs-prepared', id, problem, isIndexDown });
     };
-    const { preparations, prepareMs } = this.#setup;
+    const { preparations, prepareMs, indexDownMs } = this.#setup;
     this.#held.add(id);
-    if (preparations === 'fail') this.#machine.after(prepareMs / 2, () => end('the download failed'));
+    const worldMs = this.#machine.context().nowMs - this.#machine.monoOffsetMs;
+    const isCached = spec.data.every((folder) => this.#machine.node.cachedFolders.has(folder));
+    if (worldMs < indexDownMs && !isCached) this.#machine.after(INDEX_FAILURE_MS, () => end('the index is down', true));
+    else if (preparations === 'fail') this.#machine.after(prepareMs / 2, () => end('the download failed'));
     else if (preparations === 'work')
       this.provide(
         spec,

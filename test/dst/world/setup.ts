@@ -177,6 +177,8 @@ export function readSetup(words: Words) {
     prepareMs: words.time('prepare') ?? 0,
     /** What becomes of the preparations of a successor. The executions are not affected. */
     preparations: words.choice('preparations', 'work', 'fail', 'hang'),
+    /** Until this time, no node can download packages in a preparation. */
+    indexDownMs: words.time('index-down') ?? 0,
     describeLagMs: words.time('lag') ?? 2 * SECOND_MS,
     /** How long EC2 lists an instance that has ended. */
     visibleMs: words.time('listed') ?? HOUR_MS,

@@ -3,11 +3,12 @@
  * protects them from eviction until the task has started here, or until the old node stops asking for them.
  *
  * A preparation has no lease and reserves no resources. So its failure is only logged, and says nothing about the task or
- * about this node's health. The execution later fetches whatever is missing.
+ * about this node's health. The execution later fetches whatever is missing. Only if the package index is down does the old
+ * node keep waiting, and this node then tries again for as long as it is asked.
  */
 import { after } from '../../../time.js';
 import { type TaskSpec, taskKey } from '../../queue/task.js';
-import type { PeerMessage } from '../port.js';
+import type { IndexOutage, PeerMessage, WorkerEvent } from '../port.js';
 import { addCachedData, cacheableFolders } from '../queue/cached-data.js';
 import { acceptsTasks, couldRun, fits, freeResources } from '../resources.js';
 import type { Preparation, WorkerState } from '../state.js';
@@ -17,6 +18,12 @@ import { preparableInputs } from './preparable.js';
 const MAX_PREPARATIONS = 64;
 /** A preparation ends after this many renewal intervals without a request. */
 const RENEWALS_TO_EXPIRY = 3;
+
+/** These reasons of a refusal are part of the protocol. A node up to release 0.9.0 takes them like any other, and moves on. */
+export const INDEX_OUTAGE_REASONS: Readonly<Record<IndexOutage, string>> = {
+  idle: 'the package index is unreachable, and the node is idle',
+  busy: 'the package index is unreachable',
+};
 
 /** Adds or renews a preparation, and returns the response. */
 export function handlePrepare(state: WorkerState, spec: TaskSpec): PeerMessage {
@@ -33,6 +40,13 @@ export function handlePrepare(state: WorkerState, spec: TaskSpec): PeerMessage {
   const preparation: Preparation = existing ?? { id: state.nextRequestId++, spec, status: 'waiting', expiresMs };
   preparation.expiresMs = expiresMs;
   preparations.set(key, preparation);
+  if (preparation.retryMs !== undefined) {
+    if (preparation.status === 'failed' && preparation.retryMs <= state.nowMs) {
+      emit(state, { type: 'release-inputs', id: preparation.id });
+      preparations.set(key, { ...preparation, id: state.nextRequestId++, status: 'waiting' });
+    }
+    return refuse(INDEX_OUTAGE_REASONS[state.tasks.size + state.reservations.size === 0 ? 'idle' : 'busy']);
+  }
   if (preparation.status === 'failed') return refuse('the preparation failed');
   return { type: preparation.status === 'prepared' ? 'prepared' : 'preparing', task: key };
 }
@@ -41,11 +55,14 @@ export function handlePrepare(state: WorkerState, spec: TaskSpec): PeerMessage {
 const hasRoomFor = (state: WorkerState, spec: TaskSpec): boolean =>
   couldRun(state, spec) && fits(spec, { ...freeResources(state), ...(state.isCordoned && { slots: 1 }) });
 
-/** @param problem is null if the host has all inputs */
-export function handleInputsPrepared(state: WorkerState, id: number, problem: string | null): void {
+export function handleInputsPrepared(
+  state: WorkerState,
+  { id, problem, isIndexDown }: WorkerEvent & { readonly type: 'inputs-prepared' },
+): void {
   for (const [key, preparation] of state.preparations) {
     if (preparation.id !== id || preparation.status !== 'running') continue;
     preparation.status = problem === null ? 'prepared' : 'failed';
+    preparation.retryMs = isIndexDown === true ? after(state.nowMs, state.timings.preparationRenewalMs) : undefined;
     if (problem === null) {
       state.cachedData = addCachedData(state.cachedData, cacheableFolders(preparableInputs(preparation.spec)));
       log(state, 'info', 'task-prepared', { task: key });

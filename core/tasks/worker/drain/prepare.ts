@@ -4,16 +4,18 @@
  *
  * This node repeats `prepare` for each task. The response tells it how far the successor is, and the request tells the
  * successor to keep the inputs. A planned drain waits for the responses (node/drain/tasks.ts), but nothing in the worker
- * does. Every failure means not to wait, including the silence of a node up to release 0.8.0, which rejects the message.
+ * does. A package index that is down prolongs the wait. Every other failure ends it, including the silence of a node up to
+ * release 0.8.0, which rejects the message.
  */
 import { after, NEVER } from '../../../time.js';
-import type { PeerMessage, PeerView } from '../port.js';
+import type { IndexOutage, PeerMessage, PeerView } from '../port.js';
 import { callPeer } from '../requests.js';
 import { isHolder } from '../running/lease-writes.js';
 import type { OutgoingPreparation, OwnedTask } from '../running/task-state.js';
 import type { WorkerState } from '../state.js';
 import { log, scheduleIfFuture } from '../step.js';
 import { isWorthPreparing } from './preparable.js';
+import { INDEX_OUTAGE_REASONS } from './preparations.js';
 
 /** The node gives up on a successor after this many requests in a row without a response. */
 const MAX_UNANSWERED = 3;
@@ -46,6 +48,19 @@ export function countUnpreparedTasks(state: WorkerState): number {
   return count;
 }
 
+/** Returns what the successor has said if it cannot download the packages of a running task. */
+export function findIndexOutage(state: WorkerState): IndexOutage | undefined {
+  const successorId = findSuccessor(state)?.id;
+  let found: IndexOutage | undefined;
+  for (const task of state.tasks.values()) {
+    const { preparation } = task;
+    if (preparation?.indexOutage === undefined || preparation.peerId !== successorId) continue;
+    if (found !== 'busy' && task.program === 'running' && needsPreparation(state, task))
+      found = preparation.indexOutage;
+  }
+  return found;
+}
+
 /** Returns the one of these peers that has the task's inputs or is fetching them, if there is one. */
 export const findPreparedPeer = ({ preparation }: OwnedTask, peers: readonly PeerView[]): PeerView | undefined =>
   preparation?.status === 'refused' ? undefined : peers.find(({ id }) => id === preparation?.peerId);
@@ -72,7 +87,10 @@ function sendPrepare(state: WorkerState, task: OwnedTask, preparation: OutgoingP
       log(state, 'info', 'successor-unprepared', { ...fields, reason: reasonOf(response) });
     const { preparationPollMs, preparationRenewalMs } = state.timings;
     preparation.status = status;
-    preparation.nextRequestMs = after(state.nowMs, status === 'preparing' ? preparationPollMs : preparationRenewalMs);
+    preparation.indexOutage = indexOutageAfter(preparation, response);
+    // An idle successor is about to be released, so the old node must hear soon if it takes a task.
+    const isUrgent = status === 'preparing' || preparation.indexOutage === 'idle';
+    preparation.nextRequestMs = after(state.nowMs, isUrgent ? preparationPollMs : preparationRenewalMs);
   });
 }
 
@@ -83,6 +101,14 @@ function statusAfter(
 ): OutgoingPreparation['status'] {
   if (response === null) return unanswered < MAX_UNANSWERED ? status : 'refused';
   return response.type === 'preparing' || response.type === 'prepared' ? response.type : 'refused';
+}
+
+function indexOutageAfter(
+  { indexOutage, unanswered }: OutgoingPreparation,
+  response: PeerMessage | null,
+): IndexOutage | undefined {
+  if (response === null) return unanswered < MAX_UNANSWERED ? indexOutage : undefined;
+  return (['idle', 'busy'] as const).find((kind) => INDEX_OUTAGE_REASONS[kind] === reasonOf(response));
 }
 
 const reasonOf = (response: PeerMessage | null): string =>

@@ -9,7 +9,7 @@ import type { IdleKind, Idleness } from '../../queue/reports/idleness.js';
 import type { ResultFile } from '../../queue/reports/result-file.js';
 import type { StartTimes } from '../../queue/reports/start-times.js';
 import type { CheckpointRef, Lease, OutputRef, TaskSpec, Usage } from '../../queue/task.js';
-import type { CheckpointOrigin } from '../port.js';
+import type { CheckpointOrigin, IndexOutage } from '../port.js';
 import type { Activity } from './activity.js';
 
 /** One execution of a task on this node, from the claim or handoff until the node lets go of the task. */
@@ -284,6 +284,8 @@ export interface OutgoingPreparation {
   readonly peerId: string;
   /** The last response. Several missing ones count as `refused`. */
   status: 'preparing' | 'prepared' | 'refused';
+  /** Present if the successor has refused because it cannot download the packages. */
+  indexOutage?: IndexOutage | undefined;
   /** How many requests in a row have had no response. */
   unanswered: number;
   /** When to ask again. It is `NEVER` while a request is in flight. */
