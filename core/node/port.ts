@@ -2,13 +2,15 @@
  * The interface between a node's decisions (`stepNode` in node.ts) and their host, which is the agent process or a
  * fault schedule. The host sends events, and carries out the effects that each step returns.
  */
+
+import type { NodeCall, Outcome } from '../cloud/calls.js';
 import type { GossipEffect, GossipEvent } from '../gossip/gossip.js';
 import type { WorkloadHealth } from '../gossip/member.js';
 import type { Signal } from '../interruption/signals.js';
 import type { LogFields, LogLevel } from '../log.js';
 import type { OpenTasks } from '../scaling/demand.js';
 import type { OnDemandWish } from '../spec/on-demand.js';
-import type { IndexOutage, IndexOutage } from '../tasks/worker/port.js';
+import type { IndexOutage } from '../tasks/worker/port.js';
 
 export type NodeEvent =
   /** A `tick` says that `nextDeadlineMs` has passed. The other gossip events come from the network. */
