@@ -110,7 +110,7 @@ def test_the_fingerprints_of_the_first_release_stay(release, run):
     assert run(ours, "1") == run(VALUES, "1", **using(release))
 
 
-@pytest.mark.parametrize("release", ["0.8.0"], indirect=True)
+@pytest.mark.parametrize("release", ["0.8.0", "0.9.0"], indirect=True)
 def test_the_fingerprints_of_later_releases_stay(release, run):
     assert run(VALUES, "1") == run(VALUES, "1", **using(release))
 

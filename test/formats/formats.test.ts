@@ -17,6 +17,7 @@ import { parseKeptFiles } from '../../core/tasks/queue/files/kept-files.js';
 import { parseUsageReport, writeUsageReport } from '../../core/tasks/queue/reports/usage-report.js';
 import { parseHead, parseShard, writeHead, writeShard } from '../../core/tasks/queue/store/journal-index.js';
 import { parseReservation } from '../../core/tasks/queue/store/reservation.js';
+import { parsePins, parseUsedVersions } from '../../core/tasks/versions/pins.js';
 import { wallMs } from '../../core/time.js';
 import { parseLaunchRecord, parseReport } from '../../tools/client/incidents/record.js';
 import { anyMember, message } from '../core/gossip/arbitraries.js';
@@ -62,6 +63,8 @@ const READERS: Readonly<Record<string, (text: string) => unknown>> = {
     value: JSON.parse(serializeManifest(wholeOf(current.parseManifest(text)))),
   }),
   'tasks/logs/usage': (text) => ({ ok: true, value: JSON.parse(writeUsageReport(wholeOf(parseUsageReport(text)))) }),
+  'tasks/logs/versions/': withFormat(parsePins),
+  'tasks/logs/.*\\.versions\\.': withFormat(parseUsedVersions),
   'tasks/failed': current.parseRecordLine,
   'tasks/ended': current.parseRecordLine,
   'tasks/workdirs': withFormat(parseListing),

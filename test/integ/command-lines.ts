@@ -48,7 +48,7 @@ export async function checkCommandLine(user: User, version: Version, program: st
   await user.repeat(`synkti tasks show ${id} ${CLUSTER}`, /^State +done/m);
 
   // Releases before 0.4.0 do not see the blocked task, so a node has to refuse the second one.
-  const seesGates = version >= '0.4.0';
+  const seesGates = version.localeCompare('0.4.0', 'en', { numeric: true }) >= 0;
   old(`submit ${CLUSTER} --id held -- echo other`, [seesGates ? 2 : 0]);
   await user.repeat(`aws s3 ls s3://${bucketOf(user)}/tasks/open/ | grep -c held`, /^0$/m);
   const shown = user.shell(`synkti tasks show held ${CLUSTER}`);

@@ -11,6 +11,7 @@ export const RELEASES = [
   { version: '0.6.0', commit: '460cf50b' },
   { version: '0.7.0', commit: '2cf95f93' },
   { version: '0.8.0', commit: 'd50abdc0' },
+  { version: '0.9.0', commit: 'ea48e0c0' },
 ] as const;
 
 export type Version = (typeof RELEASES)[number]['version'];

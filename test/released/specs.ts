@@ -22,6 +22,7 @@ const CHANGES: Readonly<Record<Version, readonly string[]>> = {
   '0.6.0': [],
   '0.7.0': [],
   '0.8.0': [],
+  '0.9.0': [],
 };
 
 /** The values that were changed after 0.5.0, each with its old and its new value. */

@@ -67,7 +67,7 @@ describe.each([
     expect(scene.s3.under(usagePrefix('a')).length > 0).toBe(since === '0.1.0');
   });
 
-  const readers = RELEASES.filter(({ version }) => version >= since);
+  const readers = RELEASES.slice(RELEASES.findIndex(({ version }) => version === since));
   it.for(readers)('does not keep release $version from reading the task', NEEDS_HISTORY, async (release) => {
     const [earlier, scene] = [await earlierRelease(release), play(change)];
     for (const text of writtenBy(scene, LEASES)) {
