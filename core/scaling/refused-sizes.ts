@@ -4,9 +4,11 @@
  * deciding node, for the reconciler, and for `synkti status`.
  */
 
+import type { LaunchRefusal } from '../cloud/calls.js';
 import { type InstanceSize, isKnown } from '../hardware/instance-sizes.js';
 import { unmetRequest } from '../hardware/resources.js';
 import { isSameSize, MAX_PRICE, mayStandIn, type NodeSize } from '../sizes/node-sizes.js';
+import { isSpotQuota } from '../slots/refusal.js';
 import type { RefusedSize } from '../spec/obstacles.js';
 import { DISTRUST_MS } from '../spec/obstacles.js';
 import type { Spec } from '../spec/spec.js';
@@ -58,6 +60,28 @@ export function findRefusal(
         isKnown(size) === isKnown(refused) &&
         unmetRequest(refused, size) === null;
   return refusedSizes.findLast((refusal) => wallMs - refusal.atMs < withinMs && rulesOut(refusal));
+}
+
+/**
+ * Until a launch has asked for both capacity types, its refusal has only one cause. This adds the other one, if an earlier
+ * launch has had the same answer, and if the other cause applies to this size too.
+ */
+export function withKnownMix(
+  spec: Pick<Spec, 'refusedSizes' | 'scaling'>,
+  size: InstanceSize | null,
+  refusal: LaunchRefusal,
+  wallMs: number,
+): LaunchRefusal {
+  if (size === null || refusal.sized?.onDemand !== undefined) return refusal;
+  const kind = refusal.kind === 'quota' ? 'capacity' : 'quota';
+  const refusedSizes = (spec.refusedSizes ?? []).flatMap((known): RefusedSize[] => {
+    if (known.mixed === undefined || !Object.values(known.mixed).includes(refusal.code)) return [];
+    // If Spot now lacks capacity, its quota has been raised.
+    const isOutdated = refusal.isSpotOnly === true && isSpotQuota({ kind: 'quota', code: known.mixed.quota });
+    return isOutdated ? [] : [{ ...known, kind }];
+  });
+  const mixed = findRefusal({ ...spec, refusedSizes }, size, DISTRUST_MS, wallMs)?.mixed;
+  return mixed === undefined ? refusal : { ...refusal, mixed };
 }
 
 /** Returns a packer that plans no node of a size that EC2 has refused within the given time. */

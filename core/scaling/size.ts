@@ -141,6 +141,7 @@ export const REFUSAL_CAUSE = {
   kind: (field: Field) => field.word<RefusalCause['kind']>(),
   code: word,
   message: optional((field) => field.text(/^/, 'text')),
+  mixed: optional((field) => field.fields({ capacity: word, quota: word })),
 };
 const REFUSED_SIZE = {
   ...REFUSAL_CAUSE,

@@ -32,7 +32,7 @@ import { after, type Context } from '../time.js';
 import { decisiveError, namesCause, nextAttempt, nextAttemptOfSameType, regularCapacityType } from './launch.js';
 import { planFor, widen } from './plan.js';
 import { advanceGeneration, CLAIM_TIMEOUT_MS, type Provisioning, resetAttempt } from './provisioning-state.js';
-import { currentAnswers, refusalFor, refusalOf } from './refusal.js';
+import { currentAnswers, mixedAfter, refusalFor, refusalOf } from './refusal.js';
 
 /** The first backoff after a configuration error. New roles and template versions take some seconds to propagate. */
 const CONFIGURATION_BACKOFF_MS = 5_000;
@@ -99,8 +99,11 @@ function withRefusal(state: Provisioning, error: CloudError, isAboutSize: boolea
     const answer = capacityType === 'spot' ? { spot: cause } : { onDemand: cause };
     sized = { ...currentAnswers(sized, size, wallMs), size, atMs: wallMs, ...answer };
   }
+  // The record has no room to repeat the two answers for a size.
+  const mixed = sized?.spot && sized.onDemand ? undefined : mixedAfter(earlier, refusal, capacityType);
   const time = state.kind === 'best-effort' && { bestEffortMs: wallMs };
-  return { ...state, refusal: { ...refusal, ...(sized && { sized }), ...(isSpotOnly && { isSpotOnly }), ...time } };
+  const notes = { ...(sized && { sized }), ...(mixed && { mixed }), ...(isSpotOnly && { isSpotOnly }) };
+  return { ...state, refusal: { ...refusal, ...notes, ...time } };
 }
 
 const isNarrow = ({ plan, slotLaunch }: Provisioning): boolean => planFor(plan, slotLaunch)?.isNarrow === true;

@@ -6,7 +6,7 @@ import type { CloudError, LaunchRefusal, SizeRefusal, SlotRecord } from '../clou
 import type { SlotLaunch } from '../cloud/slot-generation.js';
 import type { InstanceSize } from '../hardware/instance-sizes.js';
 import { catalogOf, fewestVCpus, isSameSize, sizeOfSlot } from '../sizes/node-sizes.js';
-import type { RefusalCause, RefusedSize } from '../spec/obstacles.js';
+import type { MixedRefusal, RefusalCause, RefusedSize } from '../spec/obstacles.js';
 import { DISTRUST_MS } from '../spec/obstacles.js';
 import { baseSlots } from '../spec/on-demand.js';
 import type { Spec } from '../spec/spec.js';
@@ -69,7 +69,38 @@ export function finalRefusal(
   if (cause === undefined) return null;
   // The record has room for only the last message.
   const message = refusal?.kind === cause.kind ? refusal.message : undefined;
-  return { size, kind: cause.kind, code: cause.code, ...(message !== undefined && { message }), sinceMs: atMs, atMs };
+  const mixed = causes.length === 2 ? mixedOf(spot, onDemand) : undefined;
+  const notes = { ...(message !== undefined && { message }), ...(mixed && { mixed }) };
+  return { size, kind: cause.kind, code: cause.code, ...notes, sinceMs: atMs, atMs };
+}
+
+/** Returns both codes if one capacity type has no capacity, and the other has reached its own quota of vCPUs. */
+function mixedOf(spot: RefusalCause | undefined, onDemand: RefusalCause | undefined): MixedRefusal | undefined {
+  if (spot === undefined || onDemand === undefined) return undefined;
+  if (spot.kind === 'capacity' && isOnDemandQuota(onDemand)) return { capacity: spot.code, quota: onDemand.code };
+  return onDemand.kind === 'capacity' && isSpotQuota(spot) ? { capacity: onDemand.code, quota: spot.code } : undefined;
+}
+
+/** Combines the latest answer with what the earlier refusal says about the other capacity type. */
+export function mixedAfter(
+  earlier: LaunchRefusal | null,
+  latest: RefusalCause,
+  capacityType: 'spot' | 'on-demand' | null,
+): MixedRefusal | undefined {
+  if (earlier === null) return undefined;
+  const { spot, onDemand } = answersIn(earlier);
+  return capacityType === 'spot' ? mixedOf(latest, onDemand) : mixedOf(spot, latest);
+}
+
+/** Returns the answers whose capacity type a refusal shows. */
+function answersIn(refusal: LaunchRefusal): Pick<SizeRefusal, 'spot' | 'onDemand'> {
+  if (refusal.mixed !== undefined) {
+    const capacity = { kind: 'capacity', code: refusal.mixed.capacity } as const;
+    const quota = { kind: 'quota', code: refusal.mixed.quota } as const;
+    return isSpotQuota(quota) ? { spot: quota, onDemand: capacity } : { spot: capacity, onDemand: quota };
+  }
+  if (refusal.isSpotOnly === true || isSpotQuota(refusal)) return { spot: refusal };
+  return isOnDemandQuota(refusal) ? { onDemand: refusal } : {};
 }
 
 /**
@@ -108,9 +139,17 @@ export interface DescribedRefusal extends RefusalCause {
   readonly isRetried?: boolean;
 }
 
+/** Returns both causes, unless the last answer has another one. */
+const mixedIn = ({ kind, mixed, sized }: DescribedRefusal): MixedRefusal | undefined =>
+  kind === 'capacity' || kind === 'quota' ? (mixed ?? mixedOf(sized?.spot, sized?.onDemand)) : undefined;
+
+/** True if a higher quota would help. */
+export const lacksQuota = (refusal: DescribedRefusal): boolean =>
+  refusal.kind === 'quota' || mixedIn(refusal) !== undefined;
+
 /** Says what EC2 has refused, in EC2's words too, and how to change that. */
 export const refusalSummary = (refusal: DescribedRefusal): string =>
-  [refusalProblem(refusal), ...lockAdvice(refusal)].join(' ');
+  [refusalProblem(refusal), ...lockAdvice(lacksQuota(refusal) ? { ...refusal, kind: 'quota' } : refusal)].join(' ');
 
 /** A user who reads only the vCPUs would wonder why other nodes of that size start. */
 export const sizeWords = ({ vCpus, gpuModels, diskGiB }: InstanceSize): string =>
@@ -128,8 +167,14 @@ export function refusalProblem(refusal: DescribedRefusal): string {
   if (code === BOOT_FAILURE.code) return 'Such nodes fail to boot.';
   const node =
     sized === undefined ? 'node' : `${sized.size.onDemand ? 'On-Demand ' : ''}node with ${sizeWords(sized.size)}`;
+  const outlook = isRetried ? 'keeps trying' : `plans such a node again within ${elapsedText(DISTRUST_MS)}`;
+  const mixed = mixedIn(refusal);
+  if (mixed !== undefined) {
+    const isSpotLimited = isSpotQuota({ kind: 'quota', code: mixed.quota });
+    const [scarce, limited] = isSpotLimited ? ['on-demand', 'spot'] : ['spot', 'on-demand'];
+    return `EC2 has no ${scarce} capacity for a new ${node} (${mixed.capacity}), and the ${limited} quota of the account allows none (${mixed.quota}). The cluster ${outlook}.`;
+  }
   if (kind === 'capacity') {
-    const outlook = isRetried ? 'keeps trying' : `plans such a node again within ${elapsedText(DISTRUST_MS)}`;
     return `EC2 has no capacity for a new ${node} (${code}). The cluster ${outlook}. More instance types or zones make this rarer.`;
   }
   const lock = findLock(refusal);
@@ -149,7 +194,7 @@ export function refusalProblem(refusal: DescribedRefusal): string {
 /** The summary, and the command that shows more. */
 export function refusalText(refusal: DescribedRefusal): string {
   const summary = refusalSummary(refusal);
-  if (refusal.kind === 'quota') return `${summary} To see the quotas, run: synkti doctor`;
+  if (lacksQuota(refusal)) return `${summary} To see the quotas, run: synkti doctor`;
   if (refusal.kind === 'capacity' || findLock(refusal) !== undefined) return summary;
   return `${summary} To see why, run: synkti doctor`;
 }

@@ -10,6 +10,14 @@ export interface RefusalCause {
   readonly code: string;
   /** EC2's words. They are absent for a lack of capacity, and in the records of earlier releases. */
   readonly message?: string | undefined;
+  /** This is present if the other capacity type was refused for another cause. Releases before 0.10.0 do not record that. */
+  readonly mixed?: MixedRefusal | undefined;
+}
+
+/** The error codes if one capacity type has no capacity, and the other has no quota. The quota's code tells which is which. */
+export interface MixedRefusal {
+  readonly capacity: string;
+  readonly quota: string;
 }
 
 /** See scaling/refused-sizes.ts. */

@@ -10,7 +10,7 @@ import { type InstanceSize, instanceSize, isKnown, unknownSize } from '../../../
 import type { Resources } from '../../../core/hardware/resources.js';
 import type { Need } from '../../../core/scaling/demand.js';
 import { fitInOne, smallerSizes } from '../../../core/scaling/oversized.js';
-import { findRefusal } from '../../../core/scaling/refused-sizes.js';
+import { findRefusal, withKnownMix } from '../../../core/scaling/refused-sizes.js';
 import { slotRange } from '../../../core/scaling/scaler.js';
 import { offerOf, requestsMetBy, whyNot } from '../../../core/sizes/fit.js';
 import {
@@ -20,7 +20,7 @@ import {
   sizesHolding,
   withoutRequests,
 } from '../../../core/sizes/node-sizes.js';
-import { describeRefusedSize, isSpotQuota, refusalText, sizeWords } from '../../../core/slots/refusal.js';
+import { describeRefusedSize, isSpotQuota, lacksQuota, refusalText, sizeWords } from '../../../core/slots/refusal.js';
 import type { RefusalCause } from '../../../core/spec/obstacles.js';
 import { DISTRUST_MS } from '../../../core/spec/obstacles.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
@@ -157,7 +157,7 @@ function whyWaitingForNode(task: WaitingTask, facts: WaitFacts): WaitReason {
   const hasNode = suitable.some(({ state }) => state !== 'empty');
   const refused = hasNode ? null : refusedSizeReason(facts, task.need, suitable.length > 0);
   if (refused !== null) return refused;
-  const launch = launchReason(suitable);
+  const launch = launchReason(facts, suitable);
   if (serving === 0 && launch?.kind === 'launching' && suitable.some(({ failsToStart }) => failsToStart)) {
     return reason(
       'launching',
@@ -257,7 +257,7 @@ function smallerNodeRefused(facts: WaitFacts, need: Resources | null): WaitReaso
 
 function refusalReason(cause: RefusalCause, text: string): WaitReason {
   const { kind } = cause;
-  if (kind === 'capacity') return reason('no-capacity', text);
+  if (kind === 'capacity') return reason('no-capacity', text, lacksQuota(cause));
   return reason(kind === 'quota' ? 'quota' : 'launch-failed', text, !isPendingVerification(cause));
 }
 
@@ -276,12 +276,14 @@ function beyondVCpuLimit({ spec, nowMs }: WaitFacts, holds: (size: InstanceSize 
   return `${problem}, and the minimum of ${min} nodes leaves ${left} for one node. Raise the limit, lower the minimum, or request less.`;
 }
 
-function launchReason(slots: readonly SlotFacts[]): WaitReason | null {
+function launchReason({ spec, nowMs }: WaitFacts, slots: readonly SlotFacts[]): WaitReason | null {
   const pending = slots.filter(({ state }) => state !== 'serving');
   if (pending.length === 0) return null;
-  const refusals = pending.flatMap(({ state, refusal }) => (state === 'empty' ? (refusal ?? []) : []));
+  const refusals = pending.flatMap(({ state, size, refusal }) =>
+    state === 'empty' && refusal !== null ? withKnownMix(spec, size, refusal, nowMs) : [],
+  );
   // A lack of capacity passes by itself, so it must not hide a refusal that the user has to act on.
-  const refusal = refusals.find(({ kind }) => kind !== 'capacity') ?? refusals[0];
+  const refusal = refusals.find(({ kind }) => kind !== 'capacity') ?? refusals.find(lacksQuota) ?? refusals[0];
   const launching = pending.length - refusals.length;
   const progress = `${launching === 1 ? 'A node is' : `${launching} nodes are`} being launched.`;
   if (refusal === undefined) return reason('launching', progress);
