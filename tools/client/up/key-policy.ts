@@ -24,6 +24,8 @@ export interface KeyUser {
 }
 
 const ACTIONS = ['kms:CreateGrant', 'kms:Decrypt', 'kms:GenerateDataKeyWithoutPlaintext'];
+/** AWS requires these too, but does not say that every launch fails without them. */
+const FURTHER_ACTIONS = ['kms:DescribeKey', 'kms:ReEncryptFrom', 'kms:ReEncryptTo'];
 
 const scalar = z.union([z.string(), z.number(), z.boolean()]);
 const texts = z.union([scalar, z.array(scalar)]).transform((given) => [given].flat().map(String));
@@ -40,20 +42,27 @@ type Statement = z.output<typeof statement>;
 export function keyAccess(policy: string, user: KeyUser): KeyAccess {
   const parsed = document.safeParse(jsonIn(policy));
   if (!parsed.success) return 'unclear';
-  const answers = ACTIONS.map((action): KeyAccess => {
+  const answers = [...ACTIONS, ...FURTHER_ACTIONS].map((action): KeyAccess => {
     const relevant = [parsed.data.Statement].flat().filter((one) => mayApply(one, action, user));
-    if (!relevant.some(({ Effect }) => Effect === 'Allow')) return 'refused';
+    if (!relevant.some(({ Effect }) => Effect === 'Allow')) return ACTIONS.includes(action) ? 'refused' : 'unclear';
     const isDenied = relevant.some(({ Effect }) => Effect === 'Deny');
-    return !isDenied && relevant.some((one) => surelyApplies(one, user)) ? 'allowed' : 'unclear';
+    return !isDenied && relevant.some((one) => surelyApplies(one, action, user)) ? 'allowed' : 'unclear';
   });
   return (['refused', 'unclear'] as const).find((answer) => answers.includes(answer)) ?? 'allowed';
 }
 
-const matchesWildcard = (pattern: string, text: string): boolean =>
+const matchesWildcard = (pattern: string, text: string, flags = 'i'): boolean =>
   new RegExp(
     `^${pattern.replace(/[^\w*?]/g, '\\$&').replace(/[*?]/g, (sign) => (sign === '*' ? '.*' : '.'))}$`,
-    'i',
+    flags,
   ).test(text);
+
+/** Only `StringLike` knows wildcards. */
+const COMPARISONS = new Map<string, (wanted: string, value: string) => boolean>([
+  ['StringEquals', (wanted, value) => wanted === value],
+  ['StringLike', (wanted, value) => matchesWildcard(wanted, value, '')],
+  ['Bool', (wanted, value) => wanted.toLowerCase() === value],
+]);
 
 /**
  * True if a statement can concern this action and the roles, whatever its conditions are. Its principal must be `*` or
@@ -71,22 +80,25 @@ function mayApply({ Effect, Action = ['*'], Principal = '*' }: Statement, action
 }
 
 /** True if a statement has `Action` and `Principal`, and a launch is known to meet all its conditions. */
-function surelyApplies({ Action, Principal, Condition }: Statement, { account, region }: KeyUser): boolean {
+function surelyApplies(
+  { Action, Principal, Condition }: Statement,
+  action: string,
+  { account, region }: KeyUser,
+): boolean {
   const context = new Map([
     ['kms:calleraccount', account],
     ['aws:principalaccount', account],
     ['kms:viaservice', `ec2.${region}.amazonaws.com`],
-    ['kms:grantisforawsresource', 'true'],
   ]);
-  const holds = ([key, patterns]: [string, string[]]): boolean => {
+  // Only the calls for grants have this key, so a condition on it fails for all others.
+  if (action === 'kms:CreateGrant') context.set('kms:grantisforawsresource', 'true');
+  const holds = (operator: string, [key, patterns]: [string, string[]]): boolean => {
     const value = context.get(key.toLowerCase());
-    return value !== undefined && patterns.some((pattern) => matchesWildcard(pattern, value));
+    return value !== undefined && patterns.some((pattern) => COMPARISONS.get(operator)?.(pattern, value));
   };
   return (
     Action !== undefined &&
     Principal !== undefined &&
-    Object.entries(Condition).every(
-      ([operator, keys]) => /^(StringEquals|StringLike|Bool)$/.test(operator) && Object.entries(keys).every(holds),
-    )
+    Object.entries(Condition).every(([operator, keys]) => Object.entries(keys).every((entry) => holds(operator, entry)))
   );
 }

@@ -105,10 +105,13 @@ export async function checkVolumeKey(
 
 /**
  * Says how to give the service-linked role of Spot a grant for the key. AWS documents that the role of Spot needs the
- * key too. A grant can allow that, so the policy proves nothing.
+ * key too. A grant can allow that, so the policy proves nothing. The role appears with an account's first Spot
+ * launch, and KMS refuses a principal that does not exist.
  * @see https://docs.aws.amazon.com/AWSEC2/latest/UserGuide/service-linked-roles-spot-instance-requests.html
  */
 const spotGrantLines = (arn: string, account: string, region: string): string[] => [
-  `Spot Instances also need ${SPOT_ROLE} to have access to the key for volumes, and the key's policy does not mention that role. Unless it already has a grant, ask the key's owner to run:`,
+  `Spot Instances also need ${SPOT_ROLE} to have access to the key for volumes, and the key's policy does not mention that role. First create the role. If it already exists, the command fails and changes nothing:`,
+  '  aws iam create-service-linked-role --aws-service-name spot.amazonaws.com',
+  "Unless the role already has a grant, then ask the key's owner to run:",
   `  aws kms create-grant --region ${region} --key-id ${arn} --grantee-principal arn:${arn.split(':')[1]}:iam::${account}:role/aws-service-role/spot.amazonaws.com/${SPOT_ROLE} --operations Decrypt Encrypt GenerateDataKey GenerateDataKeyWithoutPlaintext CreateGrant DescribeKey ReEncryptFrom ReEncryptTo`,
 ];
