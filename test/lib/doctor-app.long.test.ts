@@ -60,7 +60,7 @@ beforeAll(async () => {
   inPrivate = await readStack({ app: withNat }, region);
 });
 
-async function account({ isNewAccount = false, bootstrap = '30' as string | null } = {}) {
+async function account({ isNewAccount = false, hidesPlan = false, bootstrap = '30' as string | null } = {}) {
   const zone = `${region}a`;
   const types = ['m5.large', 'm6i.large', 'm5.2xlarge', 'g5.xlarge'];
   const cloud = await startEmulator({
@@ -69,7 +69,7 @@ async function account({ isNewAccount = false, bootstrap = '30' as string | null
     zones: [{ name: zone, subnetId: 'subnet-a' }],
     pools: types.map((instanceType) => ({ instanceType, zone, spotPrice: 1, onDemandPrice: 2, capacity: null })),
     machine: null,
-    faults: { isNewAccount },
+    faults: { isNewAccount, lostReplies: hidesPlan ? [{ service: 'freetier', rate: 1 }] : [] },
   });
   const session = await openSession({ endpoint: cloud.endpoint, region }, {});
   onTestFinished(async () => {
@@ -107,9 +107,29 @@ describe('doctor --app', () => {
     expect(exitCode).toBe(0);
     const checks = ['credentials', 'bootstrap', 'instance types', 'quotas', 'role for Spot', 'launch'];
     expect(checks.flatMap(of).map(({ level }) => level)).toEqual(Array(7).fill('fine'));
-    expect(of('new account')).toMatchObject([{ level: 'unknown', text: expect.stringContaining('the Free plan') }]);
+    expect(of('new account')).toMatchObject([{ level: 'unknown', text: expect.not.stringContaining('Free plan') }]);
+    expect(of('plan')).toEqual([]);
     expect(of('new account')[0]?.fix).toContain('docs/troubleshooting.md#locks-of-new-accounts');
     expect(cloud.instances()).toEqual([]);
+  });
+
+  it.each([
+    [[], "none of the cluster's instance types"],
+    [['m7i-flex.large'], "only these of the cluster's instance types: m7i-flex.large"],
+  ])('only warns about the Free plan, with the further types %j', async (types, text) => {
+    const { cloud, examine } = await account();
+    cloud.addPool({
+      instanceType: 'm7i-flex.large',
+      zone: `${region}a`,
+      spotPrice: 1,
+      onDemandPrice: 2,
+      capacity: null,
+    });
+    cloud.setLock({ kind: 'free-plan', isPerPool: true });
+    const clusters = cpus.clusters.map((one) => ({ ...one, types: ['m5.large', ...types] }));
+    const { exitCode, of } = await examine({ ...cpus, clusters });
+    expect(exitCode).toBe(0);
+    expect(of('plan')).toMatchObject([{ level: 'warning', text: expect.stringContaining(text) }]);
   });
 
   it.each([null, '2'])('has its own exit code if only the bootstrap is %s', async (bootstrap) => {
@@ -295,7 +315,7 @@ describe('doctor --app', () => {
     ['This account is currently blocked and not recognized as a valid account.', 'blocked account'],
     ['The specified instance type is not eligible for Free Tier.', 'Free plan'],
   ])('has a problem, and no doubt about that lock, if a dry run says: %s', async (message, name) => {
-    const { examine, deny } = await account();
+    const { examine, deny } = await account({ hidesPlan: true });
     expect((await examine(cpus)).of('new account')[0]?.text).toContain(name);
     await deny(/^CreateFleet/, message);
     const { exitCode, of } = await examine(cpus);

@@ -142,6 +142,14 @@ it('bootstraps and deploys only with consent, and stops at a step that fails', a
   expect(JSON.parse(printed.stdout)).toMatchObject({ action: 'create', gpus: ['L4', 'T4'], maxVcpus: 5 });
 });
 
+it('stops for the Free plan before it creates a cluster, but not before an update', async () => {
+  emulator.setLock({ kind: 'free-plan', isPerPool: true });
+  await expect(runUp({ gpus: 'L4' })).rejects.toThrow('Nothing was deployed');
+  expect([calls, /Free\splan.*Upgrade/s.test(printed.stderr)]).toEqual([[], true]);
+  await deploy(SMALL);
+  expect([await runUp({ maxVcpus: '8' }), calls.at(-1)]).toEqual([0, 'deploy']);
+});
+
 it.each([
   ['3.14', '3.14'],
   ['3.15', '3.14'],

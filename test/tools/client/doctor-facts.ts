@@ -38,6 +38,7 @@ export function facts(change: Partial<Facts> = {}, spec: Partial<Spec> = {}): Fa
     spec: specOf(spec),
     region: 'us-east-1',
     view: ok(view(HEALTHY_NODES)),
+    plan: { isFree: false, allowed: null },
     identity: ok({ account: '123456789012', arn: 'arn:aws:iam::123456789012:user/ada' }),
     clockAheadMs: 300,
     types: ok([

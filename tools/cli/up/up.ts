@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { UserError } from '../../../core/text/user-error.js';
 import { clusterNameIn } from '../../client/cluster/open.js';
 import { BOOTSTRAP_CHECK, examineAccount } from '../../client/doctor/account-checks.js';
+import { allowsNoNode, checkPlan } from '../../client/doctor/free-plan-check.js';
 import { type Identity, readIdentity } from '../../client/doctor/gather.js';
 import { gatherAccount } from '../../client/doctor/gather-account.js';
 import { callersPython } from '../../client/local/python.js';
@@ -155,7 +156,12 @@ async function confirmPlan(deployment: Deployment, signal: AbortSignal): Promise
 async function checkAccount({ session, identity, plan }: Deployment, { directory }: PreparedApp): Promise<void> {
   const stack = await readStack({ app: directory }, session.region, undefined, identity.account);
   // The plan has its own check of the key, which suggests a flag instead of an option of the construct.
-  const findings = examineAccount(await gatherAccount(session, identity, { ...stack, usesDefaultKey: false }));
+  const facts = await gatherAccount(session, identity, { ...stack, usesDefaultKey: false });
+  // Advice on quotas would only mislead a user who must first change the plan. An existing cluster can still be updated.
+  const findings =
+    plan.action === 'create' && allowsNoNode(facts.plan)
+      ? checkPlan(facts).map((finding) => ({ ...finding, level: 'problem' as const }))
+      : examineAccount(facts);
   const shown = findings
     .filter(({ level, check }) => level !== 'fine' && (check !== BOOTSTRAP_CHECK || plan.bootstrap === 'ready'))
     .map((finding) => ({ ...finding, fix: finding.fix && session.suggest(finding.fix) }));

@@ -7,6 +7,7 @@ import { countText, several } from '../../../core/text/format.js';
 import { packagePath } from '../own-files.js';
 import { quotaNeeds, quotaRequest, quotaToRequest } from './capacity-checks.js';
 import { checksOn, type Finding } from './check.js';
+import { checkPlan } from './free-plan-check.js';
 import type { AccountFacts } from './gather-account.js';
 import { SPOT_ROLE, SPOT_ROLE_FOLLOWS } from './gather-iam.js';
 import {
@@ -132,12 +133,12 @@ const checkLaunch = checkOf({ name: 'launch', needs: ['launch'] }, ({ launch: { 
 });
 
 /** AWS may show these locks only when it refuses the real call. */
-const checkHiddenLocks = checkOf({ name: 'new account' }, ({ stack, launch }, add) => {
+const checkHiddenLocks = checkOf({ name: 'new account' }, ({ stack, launch, plan }, add) => {
   const refusal = refusalIn(launch);
   const unlessFound = ({ matches }: AccountLock, name: string): string[] =>
     refusal !== null && matches({ ...refusal, kind: 'configuration' }) ? [] : [name];
   const locks = [
-    ...unlessFound(ACCOUNT_LOCKS.freePlan, 'the Free plan'),
+    ...(plan.isFree === null ? unlessFound(ACCOUNT_LOCKS.freePlan, 'the Free plan') : []),
     ...unlessFound(ACCOUNT_LOCKS.verification, 'a pending verification'),
     ...unlessFound(ACCOUNT_LOCKS.block, 'a blocked account'),
     ...(stack.hasLoadBalancer ? ['a ban on load balancers'] : []),
@@ -151,6 +152,7 @@ const checkHiddenLocks = checkOf({ name: 'new account' }, ({ stack, launch }, ad
 
 const CHECKS = [
   checkCaller,
+  checkPlan,
   checkRegion,
   checkBootstrap,
   checkTypes,

@@ -1,6 +1,7 @@
 /** Runs all checks. Basic requirements come first. */
 import { checkPools, checkQuotas, checkScores, checkSubnets } from './capacity-checks.js';
 import type { Finding } from './check.js';
+import { checkPlan } from './free-plan-check.js';
 import type { Facts } from './gather.js';
 import {
   checkContainers,
@@ -15,6 +16,7 @@ import { checkCaller, checkClock, checkNodes, checkTargetGroups } from './traffi
 
 const CHECKS: readonly ((facts: Facts) => Finding[])[] = [
   checkCaller,
+  checkPlan,
   checkClock,
   checkNodes,
   checkPools,

@@ -12,6 +12,7 @@ import { everUsesSpot, type QuotaSpec } from './capacity-checks.js';
 import { tryLaunch } from './dry-run.js';
 import { factOf, type Identity, readTypes } from './gather.js';
 import { readRoles } from './gather-iam.js';
+import { readPlan } from './gather-plan.js';
 import { readQuotas } from './gather-quotas.js';
 import {
   readDefaultKey,
@@ -68,6 +69,7 @@ export async function gatherAccount(session: Session, identity: Identity, stack:
   const subnetId = listed.then((read) => (read.ok ? read.value[0]?.subnetId : undefined));
   const names = types.then((offered) => offered.map(({ instanceType }) => instanceType));
   const [
+    plan,
     bootstrapVersion,
     clusters,
     quotas,
@@ -80,6 +82,7 @@ export async function gatherAccount(session: Session, identity: Identity, stack:
     defaultKey,
     zoneIds,
   ] = await Promise.all([
+    names.then((all) => readPlan(session, all)),
     fact(readBootstrapVersion(session, stack.bootstrap?.parameter)),
     sized,
     fact(names.then((all) => readQuotas(session, all))),
@@ -93,7 +96,7 @@ export async function gatherAccount(session: Session, identity: Identity, stack:
     fact(readZoneIds(session, stack.network.balancerZones)),
   ]);
   const { region, profile } = session;
-  const settings = { subnets, vpcs, vpcQuota, publicAccess, defaultKey, zoneIds };
+  const settings = { plan, subnets, vpcs, vpcQuota, publicAccess, defaultKey, zoneIds };
   return { region, profile, identity, stack, usesSpot, bootstrapVersion, clusters, quotas, roles, launch, ...settings };
 }
 

@@ -31,6 +31,7 @@ import type { Cluster } from '../cluster/open.js';
 import { targetGroupsOf } from '../view/answers.js';
 import { withFailedRequests } from '../view/failed-requests.js';
 import { type Fact, type ReadError, readPermissions, readRoles } from './gather-iam.js';
+import { readPlan } from './gather-plan.js';
 import { readQuotas } from './gather-quotas.js';
 
 /** Error codes of the AWS emulator for APIs that it does not support. */
@@ -80,6 +81,7 @@ export async function gather(cluster: Cluster) {
   };
   const identity = fact(readIdentity(session));
   const view = fact(cluster.readView().then((read) => withFailedRequests(cluster.session, read)));
+  const plan = readPlan(session, typesOf(spec));
   const containerImages = readContainerImages(session, spec);
   const [types, subnets, quotas, roles, groups, scores, bucket, image, files, rules, permissions] = await Promise.all([
     fact(readTypes(session, typesOf(spec))),
@@ -99,6 +101,7 @@ export async function gather(cluster: Cluster) {
     region: session.region,
     view: await view,
     identity: await identity,
+    plan: await plan,
     /** Null: no response had a date. */
     clockAheadMs: session.clockAheadMs(),
     template: await template,

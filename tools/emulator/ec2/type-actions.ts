@@ -48,6 +48,7 @@ export function typeActions({ model }: Ec2Host): [string, QueryAction][] {
       const { items, NextToken } = page(found, input, {
         fields: {
           'instance-type': ({ instanceType }) => [instanceType],
+          'free-tier-eligible': ({ instanceType }) => [String(FREE_TYPES.includes(instanceType))],
           'current-generation': ({ current }) => [String(current)],
           'processor-info.supported-architecture': ({ architecture }) => [architecture],
         },
