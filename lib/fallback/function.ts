@@ -1,4 +1,11 @@
-import { type Duration, aws_iam as iam, aws_lambda as lambda, aws_logs as logs, RemovalPolicy } from 'aws-cdk-lib';
+import {
+  type Duration,
+  aws_iam as iam,
+  aws_lambda as lambda,
+  aws_logs as logs,
+  RemovalPolicy,
+  Validations,
+} from 'aws-cdk-lib';
 import { Construct } from 'constructs';
 import { bundleFolder } from '../bundles.js';
 import { addPermissions, allow, type Permission, roleWith } from '../policy.js';
@@ -49,6 +56,11 @@ export class FallbackFunction extends Construct {
       architecture: lambda.Architecture.ARM_64,
       role,
       logGroup,
+    });
+    // The rule demands the newest runtime that the app's own CDK knows, so it would fail after an upgrade of the CDK.
+    Validations.of(this.handler).acknowledge({
+      id: 'AwsSolutions-L1',
+      reason: 'Each release of Synkti is tested with one supported version of Node.js, and later releases update it.',
     });
   }
 }
