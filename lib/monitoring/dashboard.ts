@@ -75,12 +75,16 @@ export function addDashboard(cluster: OwnCluster, watched: Watched, runbook: str
       [
         heading(
           'Cost',
-          'Run `synkti savings` to compare the cost with on-demand, and `synkti incident ID` for one incident.',
+          'The graph of costs leaves out on-demand nodes, which usually cost about twice as much as spot nodes. Run `synkti savings` to compare the cost with on-demand, and `synkti incident ID` for one incident.',
         ),
       ],
       row(
-        graph('Cost of spot nodes, USD per hour', [fallback.most('SpotCostPerHour')]),
-        graph('On-demand nodes', [fallback.most('OnDemandNodes')], line(watched.onDemandBase, 'desired')),
+        graph('Cost of spot nodes only (without on-demand), USD per hour', [fallback.most('SpotCostPerHour')]),
+        graph(
+          'On-demand nodes (billed in addition)',
+          [fallback.most('OnDemandNodes')],
+          line(watched.onDemandBase, 'desired'),
+        ),
         graph('Surplus nodes', [fallback.most('SurplusNodes')]),
       ),
       [heading('Fallback functions', 'Errors of the four functions, and events that they could not process.')],
