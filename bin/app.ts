@@ -1,5 +1,5 @@
 /** An example app: a web service on six spot nodes behind a load balancer, in its own VPC. */
-import { App, aws_ec2 as ec2, Stack, Validations } from 'aws-cdk-lib';
+import { App, CfnOutput, aws_ec2 as ec2, Stack, Validations } from 'aws-cdk-lib';
 import { AwsSolutionsChecks } from 'cdk-nag';
 import { SynktiCluster, Workload } from '../lib/index.js';
 
@@ -15,7 +15,7 @@ Validations.of(vpc).acknowledge({
   reason: 'This is an example: flow logs would cost more than the rest of the VPC.',
 });
 
-new SynktiCluster(stack, 'Web', {
+const cluster = new SynktiCluster(stack, 'Web', {
   vpc,
   clusterName: 'web',
   capacity: { desired: 6 },
@@ -25,3 +25,14 @@ new SynktiCluster(stack, 'Web', {
     healthCheck: { path: '/' },
   }),
 });
+
+// The load balancer is internal, so the first command asks a node to send the request. Run the commands in the checkout.
+const url = `http://${cluster.loadBalancer?.loadBalancerDnsName}`;
+const target = `--cluster ${cluster.clusterName} --region ${region}`;
+const outputs = {
+  Step1Request: `npx tsx scripts/request.ts ${url} ${target}`,
+  Step2Status: `node dist/synkti.mjs status ${target}`,
+  Step3ReplaceANode: `node dist/synkti.mjs replace 0 ${target}`,
+  Step4Delete: 'npx cdk destroy',
+};
+for (const [name, value] of Object.entries(outputs)) new CfnOutput(stack, name, { value });
