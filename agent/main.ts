@@ -20,6 +20,7 @@ import { VERSION } from '../aws/version.js';
 import { TAG } from '../core/cloud/tags.js';
 import { SIGNALS } from '../core/interruption/signals.js';
 import { POWER_OFF_EXIT_CODE } from '../core/node/port.js';
+import { crashedLine } from '../core/text/boot-report.js';
 import { messageOf } from '../core/text/error-message.js';
 import { MIB, MINUTE_MS } from '../core/units.js';
 import { createLog, type Log, logBrokenInvariants } from './base/log.js';
@@ -164,6 +165,7 @@ async function terminateWithoutDrain(agent: Agent, reason: 'signal' | 'crash-loo
 function crash(log: Log, error: unknown): never {
   const stack = error instanceof Error ? (error.stack ?? error.message) : String(error);
   log.write('error', 'agent-crashed', { stack });
+  process.stderr.write(crashedLine(messageOf(error)));
   process.exit(1);
 }
 
@@ -175,8 +177,9 @@ function installErrorHandlers(log: Log): void {
   // The default listener would print the warnings of Node.js and the SDK to standard error.
   process.removeAllListeners('warning');
   process.on('warning', ({ name, message }) => log.write('debug', 'node-warning', { name, message }));
-  // A closed standard output must not end the agent.
+  // A closed output must not end the agent.
   process.stdout.on('error', () => {});
+  process.stderr.on('error', () => {});
 }
 
 /**

@@ -152,7 +152,8 @@ async function launchNodes(
   // The alarm on this metric takes missing data for a failure, and the reconciler's first run is minutes away.
   parts.telemetry.count({ EmptySlots: filled.filter(({ instanceId }) => instanceId === null).length });
   parts.telemetry.log('info', 'slots-filled', { desired: spec.desired, filled });
-  const problem = filled.length === 0 ? null : await runScript(detectFailedLaunch(spec, start.wallMs), parts);
+  const detection = detectFailedLaunch(spec, start.wallMs, workDeadline(context, parts.clock()));
+  const problem = filled.length === 0 ? null : await runScript(detection, parts);
   if (problem !== null) return failed(problem);
   return launchResponse(filled, spec.desired - filled.length, type);
 }

@@ -1,6 +1,7 @@
 import { pause } from '../../aws/pause.js';
 import { backoffMs } from '../../core/backoff.js';
 import type { Result } from '../../core/result.js';
+import { RECOVERED_LINE, stalledLine } from '../../core/text/boot-report.js';
 import type { Rng } from '../../core/time.js';
 import type { Log } from './log.js';
 
@@ -9,11 +10,15 @@ const FIRST_BACKOFF_MS = 250;
 const MAX_BACKOFF_MS = 15_000;
 /** An unchanged error is logged again after this many attempts. */
 const LOG_EVERY_ATTEMPTS = 10;
+/** From this attempt on, a few seconds after the first, the error also goes to the console for a deployment to quote. */
+const CONSOLE_FROM_ATTEMPT = 6;
 
 interface RetryOptions {
   readonly log: Log;
   readonly rng: Rng;
   readonly signal: AbortSignal;
+  readonly wait?: typeof pause;
+  readonly printToConsole?: (line: string) => void;
 }
 
 /**
@@ -23,7 +28,7 @@ interface RetryOptions {
 export async function retryStartupStep<T>(
   step: string,
   attempt: () => Promise<Result<T>>,
-  { log, rng, signal }: RetryOptions,
+  { log, rng, signal, wait = pause, printToConsole = (line) => process.stderr.write(line) }: RetryOptions,
 ): Promise<T | null> {
   let lastError = '';
   for (let retries = 0; !signal.aborted; retries++) {
@@ -31,13 +36,15 @@ export async function retryStartupStep<T>(
     const tries = retries + 1;
     if (result.ok) {
       if (retries > 0) log.write('info', 'startup-continued', { step, tries });
+      if (tries > CONSOLE_FROM_ATTEMPT) printToConsole(RECOVERED_LINE);
       return result.value;
     }
     if (result.error !== lastError || retries % LOG_EVERY_ATTEMPTS === 0) {
       log.write('warn', 'startup-waiting', { step, problem: result.error, tries });
     }
+    if (tries % LOG_EVERY_ATTEMPTS === CONSOLE_FROM_ATTEMPT) printToConsole(stalledLine(result.error));
     lastError = result.error;
-    await pause(backoffMs(retries, rng, FIRST_BACKOFF_MS, MAX_BACKOFF_MS), signal);
+    await wait(backoffMs(retries, rng, FIRST_BACKOFF_MS, MAX_BACKOFF_MS), signal);
   }
   return null;
 }

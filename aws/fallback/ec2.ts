@@ -8,6 +8,7 @@ import {
   DescribeVolumesCommand,
   type EC2Client,
   type Filter,
+  GetConsoleOutputCommand,
   type InstanceStatusSummary,
 } from '@aws-sdk/client-ec2';
 import type { FallbackCalls, ImpairedInstance, Orphan } from '../../core/cloud/fallback-calls.js';
@@ -38,6 +39,12 @@ export const fallbackEc2Calls = (client: () => EC2Client) =>
         }
       }
       return impaired;
+    },
+
+    async readConsole({ instanceId: InstanceId, isLatest }, options) {
+      const command = new GetConsoleOutputCommand({ InstanceId, ...(isLatest && { Latest: true }) });
+      const { Output = '' } = await client().send(command, options);
+      return Buffer.from(Output, 'base64').toString('utf8');
     },
 
     async findOrphans({ cluster, clusterUid, attached = false }, options) {

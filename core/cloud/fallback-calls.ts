@@ -50,6 +50,8 @@ export interface FallbackCalls extends CloudCalls {
   deleteStack(call: { stackId: string }): null;
   /** Reads the status of a stack, such as `UPDATE_ROLLBACK_IN_PROGRESS`. */
   readStackStatus(call: { stackId: string }): string;
+  /** Returns the end of what an instance has printed to its console, which may be empty. See fallback/consoles.ts. */
+  readConsole(call: { instanceId: string; isLatest: boolean }): string;
   /** Sends at most ten events to EventBridge. It fails if EventBridge rejects any of them. */
   publish(call: { events: readonly ClusterEvent[] }): null;
   /** Lists a page of the objects with this prefix, starting after the key `after`. */

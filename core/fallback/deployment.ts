@@ -13,6 +13,7 @@ import { after, type MonoMs, type WallMs } from '../time.js';
 import { SECOND_MS } from '../units.js';
 import type { ClusterSnapshot } from './action.js';
 import type { ClusterLocation } from './cluster-snapshot.js';
+import { quoteConsole } from './consoles.js';
 import { type FillAction, type FillOptions, type FillResult, fillSlots } from './fill.js';
 
 /** Launches a node for every empty slot. Stack updates do this too, because the cluster may have no running agent. */
@@ -76,8 +77,9 @@ export const ADVICE_BY_END_REASON: Readonly<Record<string, string>> = {
  * Returns the message with which the deployment should fail, or null if there is no reason to fail.
  *
  * @param sinceMs when the deployment started to launch nodes
+ * @param untilMs when to stop waiting for the consoles of the nodes
  */
-export function* detectFailedLaunch(spec: Spec, sinceMs: WallMs): Script<string | null> {
+export function* detectFailedLaunch(spec: Spec, sinceMs: WallMs, untilMs: MonoMs): Script<string | null> {
   yield* pause(NODE_TIMINGS[spec.gossip.preset].launchSettleMs);
   const listing = yield* call(findNodes(spec));
   if (!listing.ok || listing.value.some(isLiveNode)) return null;
@@ -86,7 +88,7 @@ export function* detectFailedLaunch(spec: Spec, sinceMs: WallMs): Script<string 
     .map(({ endReason }) => endReason ?? '')
     .find((reason) => reason !== '' && !EXTERNAL_END_REASON.test(reason));
   if (code === undefined) return null;
-  const advice = ADVICE_BY_END_REASON[code] ?? '';
+  const advice = (yield* quoteConsole(newNodes, spec, untilMs)) ?? ADVICE_BY_END_REASON[code] ?? '';
   const [nodes, their] =
     newNodes.length === 1 ? ['the new node', 'its'] : [`all ${newNodes.length} new nodes`, 'their'];
   return `EC2 terminated ${nodes} immediately after ${their} launch: ${code}. ${advice}`.trimEnd();

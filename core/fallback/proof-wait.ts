@@ -22,7 +22,7 @@ import {
   trialText,
 } from '../release/record.js';
 import { describeRollout, type RolloutSummary } from '../release/rollout.js';
-import { failedBoots, isBootOverdue, isLiveNode, isServing } from '../slots/nodes.js';
+import { failedBoots, hasFailedToBoot, isBootOverdue, isLiveNode, isServing } from '../slots/nodes.js';
 import { deployedSpecVersion } from '../spec/commands.js';
 import { isWatched } from '../spec/deployment.js';
 import { trialTimeoutMs } from '../spec/policy.js';
@@ -34,6 +34,7 @@ import type { MonoMs, WallMs } from '../time.js';
 import { SECOND_MS } from '../units.js';
 import type { ClusterSnapshot } from './action.js';
 import { type ClusterLocation, readCluster } from './cluster-snapshot.js';
+import { quoteConsole } from './consoles.js';
 import { ADVICE_BY_END_REASON, CLOCK_SKEW_MS } from './deployment.js';
 import { bakedText, OUT_OF_TIME, unusedAlarmsText } from './rollout-wait.js';
 
@@ -94,6 +95,7 @@ export function* awaitProof({ cluster, stackId, untilMs }: WaitOptions): Script<
       const facts = { ...snapshot.value, specChangedMs, record: parseReleaseOrNull(stored.value) };
       specVersion ??= deployedSpecVersion(facts.spec);
       verdict = recordedFailure(facts, specVersion) ?? judgeVersion(facts, nowMs - lastBusyMs, wallMs);
+      if (verdict.state === 'failed') return { ...verdict, text: yield* withConsole(verdict.text, facts, untilMs) };
       rolling = verdict.state === 'rolling' ? verdict : null;
     } else if (rolling !== null) {
       // An outage must not fail a version that has proved itself.
@@ -102,7 +104,7 @@ export function* awaitProof({ cluster, stackId, untilMs }: WaitOptions): Script<
       const reason = stored.ok ? '' : `${stored.error.code}: ${stored.error.message}`;
       verdict = { state: 'pending', text: `Cannot read the cluster: ${reason}`, log: [] };
     }
-    if (verdict.state === 'proven' || verdict.state === 'untried' || verdict.state === 'failed') return verdict;
+    if (verdict.state === 'proven' || verdict.state === 'untried') return verdict;
     if (verdict.state !== 'queued' || !verdict.isIdle) lastBusyMs = nowMs;
     const pauseMs = snapshot.ok ? PAUSE_IN_SPEC_POLLS * specPollMs(snapshot.value.spec) : PAUSE_WITHOUT_SPEC_MS;
     if (nowMs + pauseMs >= untilMs) return verdict;
@@ -136,6 +138,24 @@ function recordedFailure({ spec, record }: ReleaseFacts, specVersion: number): V
   const rollout = describeRollout(spec, record);
   if (rollout?.phase !== 'failed' || rollout.isPast) return { state: 'failed', text, log };
   return { state: 'failed', isLate: true, text: text + unusedAlarmsText(rollout), log };
+}
+
+/** Adds the report of a node that could not start to the text of a failure. Without a report, the text stays as it is. */
+function* withConsole(text: string, facts: ReleaseFacts, untilMs: MonoMs): Script<string> {
+  const { spec, record } = facts;
+  const release = releaseState(spec, record);
+  const nodes = nodesOnTrial(facts, release.state !== 'proven' && release.former !== null);
+  const unbooted = nodes.filter(hasFailedToBoot);
+  const trial = lastTrial(spec, record);
+  if (trial === null || !text.includes(describeTrialProblem(trial).text)) {
+    const silent = unbooted.length > 0 ? unbooted : nodes.filter((node) => isLiveNode(node) && node.phase == null);
+    // The text only guesses the cause, so the report replaces it.
+    return (yield* quoteConsole(silent, spec, untilMs)) ?? text;
+  }
+  // An agent has found the cause on a node that did start.
+  if (trial.instanceId !== null && !unbooted.some(({ instanceId }) => instanceId === trial.instanceId)) return text;
+  const quotation = yield* quoteConsole(unbooted, spec, untilMs);
+  return quotation === null ? text : `${text} ${quotation}`;
 }
 
 const NO_NODES = 'The cluster has no nodes, so none has run this version.';

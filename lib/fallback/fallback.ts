@@ -28,6 +28,7 @@ import { EventQueue, eventQueue } from './event-queue.js';
 import { FallbackFunction } from './function.js';
 import {
   clearSpecPermissions,
+  consolePermissions,
   drainPermissions,
   emptyBucketPermissions,
   eventPermissions,
@@ -138,6 +139,7 @@ export class Fallback extends Construct {
         ...serviceRolePermissions(cluster),
         ...clearSpecPermissions(cluster),
         ...stackStatusPermissions(cluster),
+        ...consolePermissions(cluster),
         ...eventPermissions(cluster),
         ...terminatePermissions(cluster),
       ],

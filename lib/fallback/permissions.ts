@@ -45,6 +45,11 @@ export const terminatePermissions = (cluster: OwnCluster): readonly Permission[]
   allow('TerminateNodes', ['ec2:TerminateInstances'], [ec2Arn(cluster, 'instance', '*')], ofCluster(cluster)),
 ];
 
+/** Read why nodes of this cluster could not boot, for the error of a deployment. */
+export const consolePermissions = (cluster: OwnCluster): readonly Permission[] => [
+  allow('ReadConsoles', ['ec2:GetConsoleOutput'], [ec2Arn(cluster, 'instance', '*')], ofCluster(cluster)),
+];
+
 /**
  * Delete old snapshots of images, and orphaned volumes and network interfaces. EC2 rejects the deletion of resources
  * that are in use.

@@ -72,8 +72,8 @@ export function nodeUserData(setup: NodeSetup): string {
 }
 
 /**
- * Writes the reason of a failed boot to the console, which EC2 keeps for an hour after the node ends. `synkti status` finds
- * it by its first words: see tools/client/view/read.ts.
+ * Writes the reason of a failed boot to the console, which EC2 keeps for an hour after the node ends. A deployment and
+ * `synkti status` find it by its first words: see core/text/boot-report.ts.
  */
 const reportFailures = ({ keepBrokenNodes }: NodeSetup): readonly string[] => [
   'fail() {',
@@ -138,11 +138,12 @@ const installPackages = (setup: NodeSetup): readonly string[] => [
 const NEW_ENOUGH =
   'const [a, b] = process.versions.node.split(".").map(Number); process.exit(a > 20 || (a === 20 && b >= 19) ? 0 : 1)';
 
+/** The options are short, because user data that just fitted with an earlier release must still fit. */
 const installAgent = (setup: NodeSetup): readonly string[] => [
-  'install -d -m 755 /opt/synkti',
+  'install -d /opt/synkti',
   `retry aws s3 cp --only-show-errors --region ${setup.region} ${setup.agent.url} /opt/synkti/agent.mjs`,
   `echo '${setup.agent.sha256}  /opt/synkti/agent.mjs' | sha256sum --check --quiet`,
-  'id synkti &>/dev/null || useradd --system --no-create-home --shell /sbin/nologin synkti',
+  'id synkti &>/dev/null || useradd -r -M -s /sbin/nologin synkti',
   ...(setup.needsDocker ? ['usermod -aG docker synkti'] : []),
   ...(setup.taskUsers === undefined ? [] : createTaskUsers(setup.taskUsers)),
 ];
@@ -172,6 +173,8 @@ const agentUnit = (setup: NodeSetup): readonly string[] => [
   // V8 needs 12 MB to compile the agent, in blocks of 32 KiB. glibc always returns blocks from this size on to the system,
   // and smaller ones only by chance. The agent hides the variable from workloads (agent/main.ts).
   'Environment=MALLOC_MMAP_THRESHOLD_=32768',
+  // The agent writes to its standard error only why it cannot run. Its user may not open the console.
+  'StandardError=journal+console',
   'StateDirectory=synkti',
   'Environment=SYNKTI_STATE_DIR=/var/lib/synkti',
   `Environment=SYNKTI_PREPARED_FILE=${PREPARED}`,

@@ -18,6 +18,7 @@ import {
   recordStart,
   terminateSelf,
 } from '../../agent/start/terminate-self.js';
+import { failure, success } from '../../core/result.js';
 import { seededRng } from '../../core/rng.js';
 
 describe('configuration', () => {
@@ -258,6 +259,20 @@ describe('start', () => {
       'startup-waiting',
       'startup-continued',
     ]);
+  });
+
+  it.each([
+    [5, []],
+    [6, ['synkti: The agent cannot start: not there\n', 'synkti: The agent is no longer waiting.\n']],
+  ])('tells the console only about a lasting problem: %i failures', async (failures, expected) => {
+    const printed: string[] = [];
+    const printToConsole = (line: string): void => void printed.push(line);
+    const log = createLog('error', { write: () => {} });
+    let tries = 0;
+    const attempt = async () => (++tries > failures ? success(7) : failure('not\nthere'));
+    const signal = new AbortController().signal;
+    await retryStartupStep('spec', attempt, { log, rng: seededRng(1), signal, wait: async () => {}, printToConsole });
+    expect(printed).toEqual(expected);
   });
 
   it('stops after a signal, also during a pause', async () => {

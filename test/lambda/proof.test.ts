@@ -21,12 +21,16 @@ const tried = (generation: number, change: Partial<NodeView> = {}): NodeView =>
   node(0, generation, { templateVersion: 3, trial: workloadsDigest(SPEC), phase: null, ...change });
 const UNBOOTED = { state: 'terminated', endReason: 'Client.InstanceInitiatedShutdown' } as const;
 
+const DENIED = { ok: false, error: { kind: 'configuration', code: 'UnauthorizedOperation', message: '' } } as const;
+
 interface World {
   readonly type?: 'Create' | 'Update';
   readonly spec?: Spec;
   readonly nodes?: (nowMs: number) => readonly NodeView[];
   readonly record?: (nowMs: number) => Parameters<typeof recordOf>[0] | null;
   readonly status?: (nowMs: number) => AnyOutcome;
+  /** By default, the function may not read consoles. */
+  readonly consoleOf?: (instanceId: string, isLatest: boolean, nowMs: number) => AnyOutcome;
   /** The attributes of the slots. */
   readonly slots?: object;
 }
@@ -43,11 +47,13 @@ function functionIn({
   nodes = () => [...OLD, tried(2)],
   record = () => ({ proven: FORMER }),
   status,
+  consoleOf = () => DENIED,
 }: World) {
   let nowMs = 0;
   const answer = (call: AnyCall): AnyOutcome => {
     const stored = record(nowMs);
     if (call.op === 'readStackStatus') return status?.(nowMs) ?? ok('UPDATE_IN_PROGRESS');
+    if (call.op === 'readConsole') return consoleOf(call.instanceId, call.isLatest, nowMs);
     if (call.op === 'readSpecParameter') return ok({ text: JSON.stringify(spec), version: 5, changedMs: EPOCH_MS });
     if (call.op === 'readRelease') return ok(stored && { text: releaseText(recordOf(stored)) });
     return call.op === 'findNodes' ? ok(nodes(nowMs)) : failure('configuration');
@@ -215,5 +221,49 @@ describe('a rollback', () => {
   it('ends the wait of an update that a user cancels', async () => {
     const canceled = (nowMs: number) => (nowMs < 2 * MINUTE ? ok('UPDATE_IN_PROGRESS') : status());
     expect(await deploy({ status: canceled })).toMatchObject({ Status: 'SUCCESS', minutes: 2 });
+  });
+});
+
+describe('a deployment whose nodes cannot start', () => {
+  const LINE = 'synkti: This node cannot boot: dnf failed\r\n';
+  const first = { type: 'Create', nodes: () => [tried(1, UNBOOTED), tried(2, UNBOOTED)], record: () => null } as const;
+
+  it('waits for a console that EC2 posts late, and offers only as buffered output', async () => {
+    const consoleOf = (id: string, isLatest: boolean, nowMs: number) =>
+      isLatest ? failure('unknown') : ok(id === 'i-0-2' && nowMs > MINUTE ? LINE : '');
+    const { Reason, minutes } = await deploy({ ...first, consoleOf });
+    expect(Reason).toMatch(/The node i-0-2 reported: "This node cannot boot: dnf failed"\. .*--instance-id i-0-2$/);
+    expect(minutes).toBe(1);
+  });
+
+  it.each([
+    ['empty', ok('Powering off.'), 2],
+    ['denied', DENIED, 0],
+  ])('keeps its message if the consoles are %s', async (_, answer, minutes) => {
+    const Reason = expect.stringMatching(/2 nodes ended during the boot .* For the console: aws ec2/);
+    expect(await deploy({ ...first, consoleOf: () => answer })).toMatchObject({ Status: 'FAILED', Reason, minutes });
+  });
+
+  it('quotes no boot command, and no control character', async () => {
+    const line = 'synkti: This node cannot boot: \u001b machine.bootCommands failed with exit code 7: login hunter2\n';
+    const { Reason } = await deploy({ ...first, consoleOf: () => ok(`${line}synkti: hunter2\n`) });
+    expect(Reason).toContain('"This node cannot boot: ? machine.bootCommands failed with exit code 7"');
+    expect(Reason).not.toContain('hunter2');
+  });
+
+  it('quotes a node that still runs', async () => {
+    const consoleOf = (_: string, isLatest: boolean) => ok(isLatest ? 'synkti: The agent cannot start: denied\n' : '');
+    const { Reason } = await deploy({ ...first, nodes: () => [tried(1)], consoleOf });
+    expect(Reason).toContain('i-0-1 reported: "The agent cannot start: denied"');
+  });
+
+  it.each([
+    [null, true],
+    ['i-0-9', false],
+  ])('adds the console to the verdict of the agents about the node %s: %s', async (instanceId, isQuoted) => {
+    const record = () => ({ proven: FORMER, trial: trialOf(SPEC, { instanceId }) });
+    const { Reason } = await deploy({ nodes: () => [...OLD, tried(2, UNBOOTED)], record, consoleOf: () => ok(LINE) });
+    expect(Reason).toContain('exited 3 times');
+    expect(Reason.includes('dnf failed')).toBe(isQuoted);
   });
 });

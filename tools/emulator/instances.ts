@@ -33,6 +33,8 @@ export class Instances {
   readonly #machine: MachineOptions | null;
   readonly #imds = new Map<string, Imds>();
   readonly #queues = new Map<string, Promise<void>>();
+  /** `BootPlan.failurePrefix` by instance. */
+  readonly #failurePrefixes = new Map<string, string>();
   #timer: NodeJS.Timeout | undefined;
   #isAdvancing = false;
   #closed = false;
@@ -157,6 +159,7 @@ export class Instances {
     const { network, credentials } = this.#run;
     network.disconnect(instanceId);
     credentials.forget(instanceId);
+    this.#failurePrefixes.delete(instanceId);
     this.#enqueue(instanceId, async () => {
       network.detach(instanceId);
       await this.machines?.powerOff(instanceId);
@@ -171,6 +174,11 @@ export class Instances {
     const { reason } = event.next;
     // A unit that had to be killed has failed, and then the machine powers off.
     if (reason === 'stop-timeout' || reason === 'final-code') this.release(event.instanceId);
+    const prefix = this.#failurePrefixes.get(event.instanceId);
+    if (reason !== 'start-limit' || prefix === undefined) return;
+    const lastLine = this.machines?.consoleOf(event.instanceId).trimEnd().split('\n').at(-1);
+    this.machines?.print(event.instanceId, `${prefix}${lastLine}`);
+    this.release(event.instanceId);
   }
 
   #alive(instanceId: string): InstanceRecord | null {
@@ -212,7 +220,8 @@ export class Instances {
       return;
     }
     try {
-      const { command, environment: its } = await machine.plan(this.#bootingNode(record));
+      const { command, environment: its, failurePrefix } = await machine.plan(this.#bootingNode(record));
+      if (failurePrefix !== undefined) this.#failurePrefixes.set(instanceId, failurePrefix);
       if (this.#alive(instanceId) !== null) this.machines.boot(instanceId, { ...its, ...environment }, command);
     } catch (error) {
       this.#trouble(instanceId, error);
@@ -256,6 +265,7 @@ export class Instances {
       userData,
       credentials: () => this.#roleOf(record)?.credentials() ?? null,
       runDir: dir.path,
+      print: (line) => this.machines?.print(instanceId, line),
       endpoint,
       region,
     };

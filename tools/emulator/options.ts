@@ -103,10 +103,14 @@ export interface BootingNode {
   readonly region: string;
   /** The run's directory. */
   readonly runDir: string;
+  /** Writes a line to its console. */
+  readonly print: (line: string) => void;
 }
 
 export interface BootPlan {
   readonly command: readonly string[];
+  /** If the main process keeps failing, the machine prints this and its last line, and powers off. Default: it stays on. */
+  readonly failurePrefix?: string | undefined;
   readonly environment: Readonly<Record<string, string>>;
 }
 

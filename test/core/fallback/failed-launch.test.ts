@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { NodeView } from '../../../core/cloud/calls.js';
 import { detectFailedLaunch } from '../../../core/fallback/deployment.js';
-import { wallMs } from '../../../core/time.js';
+import { monoMs, wallMs } from '../../../core/time.js';
 import { EPOCH_MS, failure, specOf } from '../fixtures.js';
 import { ok, play } from './play.js';
 import { node } from './scene.js';
@@ -9,11 +9,12 @@ import { node } from './scene.js';
 const base = specOf();
 const spec = { ...base, gossip: { ...base.gossip, preset: 'lan' } } as const;
 const SINCE = wallMs(EPOCH_MS);
+const UNTIL = monoMs(600_000);
 const launched = (slot: number, change: Partial<NodeView> = {}): NodeView =>
   node(slot, 1, { launchTimeMs: EPOCH_MS, ...change });
 const ended = (slot: number, endReason: string, change: Partial<NodeView> = {}): NodeView =>
   launched(slot, { state: 'terminated', endReason, ...change });
-const check = (nodes: readonly NodeView[]) => play(detectFailedLaunch(spec, SINCE), () => ok(nodes));
+const check = (nodes: readonly NodeView[]) => play(detectFailedLaunch(spec, SINCE, UNTIL), () => ok(nodes));
 
 it('fails a deployment with EC2’s reason when all new nodes terminated within 20 s', () => {
   const { result, tookMs } = check([ended(0, 'Client.InternalError'), ended(1, 'Client.InternalError')]);
@@ -34,7 +35,7 @@ it.each<readonly [string, readonly NodeView[]]>([
 });
 
 it('fails no deployment when EC2 does not respond', () => {
-  expect(play(detectFailedLaunch(spec, SINCE), () => failure('unknown')).result).toBeNull();
+  expect(play(detectFailedLaunch(spec, SINCE, UNTIL), () => failure('unknown')).result).toBeNull();
 });
 
 it("has advice for EC2's newer reason for an unusable key", () => {
@@ -43,4 +44,11 @@ it("has advice for EC2's newer reason for an unusable key", () => {
 
 it('speaks of a single node in the singular', () => {
   expect(check([ended(0, 'Client.InternalError')]).result).toMatch(/^EC2 terminated the new node immediately after/);
+});
+
+it('quotes the console of a node that has powered off', () => {
+  const nodes = [ended(0, 'Client.InstanceInitiatedShutdown')];
+  const answer = ({ op }: { op: string }) =>
+    ok(op === 'findNodes' ? nodes : 'synkti: This node cannot boot: dnf failed');
+  expect(play(detectFailedLaunch(spec, SINCE, UNTIL), answer).result).toContain('"This node cannot boot: dnf failed"');
 });

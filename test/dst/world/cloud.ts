@@ -216,6 +216,12 @@ export class Cloud {
         return success(world.alarms.describe(call.names));
       case 'readStackStatus':
         return success(world.stack.statusOf(call.stackId));
+      case 'readConsole': {
+        // EC2 posts the output some time after the end of an instance, and offers no latest output.
+        const { console = '', endedMs = null } = world.nodes.get(call.instanceId) ?? {};
+        const isPosted = !call.isLatest && endedMs !== null && world.queue.nowMs >= endedMs + 90_000;
+        return success(isPosted ? console : '');
+      }
       case 'countMessages':
         return success(world.load);
       case 'findOrphans':

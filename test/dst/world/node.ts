@@ -19,6 +19,8 @@ export class Node {
   /** Null until the instance runs, and for good if it cannot boot. */
   machine: Machine | null = null;
   runningMs: number | null = null;
+  /** What it has printed to its console. */
+  console = '';
   /** How long its boot script has yet to download. */
   downloadMs = 0;
   /** True if its boot script has had a long download, which extends its boot timeout. */

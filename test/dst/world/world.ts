@@ -338,6 +338,7 @@ export class World {
     node.runningMs = this.queue.nowMs;
     if (node.failedMs !== null || node.endedMs !== null || defect === 'hangs') return;
     if (defect === 'boot' || this.cloud.parameter === null || this.stack.isRevoked(tags[TAG.templateDigest])) {
+      node.console = 'synkti: This node cannot boot: dnf failed\r\n';
       const powerOff = (): void => this.changeEc2((ec2, ctx) => shutDownFromInside(ec2, node.id, ctx));
       this.queue.after(MINUTE_MS, powerOff);
       return;

@@ -32,7 +32,7 @@ describe('boot script', () => {
         /^aws s3 cp --only-show-errors --region eu-west-1 s3:\/\/.*\.mjs \/opt\/synkti\/agent.mjs$/,
       ),
       'id synkti',
-      'useradd --system --no-create-home --shell /sbin/nologin synkti',
+      'useradd -r -M -s /sbin/nologin synkti',
       'usermod -aG docker synkti',
       'systemctl daemon-reload',
       'systemctl enable --now synkti.service',
@@ -125,7 +125,7 @@ describe('boot script', () => {
     boot(script(), { aws: 'exit 1' });
     expect(consoleText()).toMatch(/^synkti: This node cannot boot: aws s3 cp .* \/opt\/synkti\/agent.mjs failed\n$/);
     boot(script(), { useradd: 'exit 1' });
-    expect(consoleText()).toContain('useradd --system --no-create-home --shell /sbin/nologin synkti failed\n');
+    expect(consoleText()).toContain('useradd -r -M -s /sbin/nologin synkti failed\n');
   });
 
   it('keeps the node running with keepBrokenNodes', () => {

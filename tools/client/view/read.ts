@@ -14,11 +14,13 @@ import type { NodeView, SlotRecord } from '../../../core/cloud/calls.js';
 import type { SlotLaunch } from '../../../core/cloud/slot-generation.js';
 import { TAG } from '../../../core/cloud/tags.js';
 import { agedNodes, isOutdated, nodesInAvoidedZones } from '../../../core/fallback/candidates.js';
+import { isShutdown } from '../../../core/fallback/consoles.js';
 import { ADVICE_BY_END_REASON } from '../../../core/fallback/deployment.js';
 import { parseReleaseOrNull, type ReleaseRecord } from '../../../core/release/record.js';
 import { failedBoots, inSlot, isHolder, needsRepair } from '../../../core/slots/nodes.js';
 import { refusalFor } from '../../../core/slots/refusal.js';
 import { type Spec, slotsOf } from '../../../core/spec/spec.js';
+import { bootReportIn } from '../../../core/text/boot-report.js';
 import { wallMs } from '../../../core/time.js';
 import type { Session } from '../account/session.js';
 import {
@@ -203,8 +205,6 @@ export async function readSlotRecords(
 
 /** Limits the calls. Most slots fail for the same reason. */
 const MAX_CONSOLES = 3;
-/** These reasons say only that the node or a caller ended the instance. */
-const SHUTDOWN = /^Client\.(Instance|User)InitiatedShutdown$/;
 
 /** Returns one entry for each slot whose last node could not boot. */
 export async function readBootFailures(
@@ -217,7 +217,7 @@ export async function readBootFailures(
     if (found[0] === undefined) return [];
     const { instanceId, endReason = null } = found[0];
     const failure = { slot, count: found.length, instanceId, reason: null };
-    if (endReason === null || SHUTDOWN.test(endReason)) return [failure];
+    if (endReason === null || isShutdown(endReason)) return [failure];
     const reason = `EC2's reason is ${endReason}. ${ADVICE_BY_END_REASON[endReason] ?? ''}`.trimEnd();
     return [{ ...failure, reason, isUnstarted: endReason in ADVICE_BY_END_REASON }];
   });
@@ -225,10 +225,6 @@ export async function readBootFailures(
     if (index >= MAX_CONSOLES || failure.isUnstarted === true) return failure;
     const ec2 = await session.client('ec2');
     const { Output = '' } = await ec2.send(new GetConsoleOutputCommand({ InstanceId: failure.instanceId }));
-    return { ...failure, reason: reasonIn(Buffer.from(Output, 'base64').toString('utf8')) ?? failure.reason };
+    return { ...failure, reason: bootReportIn(Buffer.from(Output, 'base64').toString('utf8')) ?? failure.reason };
   });
 }
-
-/** The boot script and the agent's unit write their reason after this word: see lib/node/user-data.ts. */
-export const reasonIn = (output: string): string | null =>
-  [...output.matchAll(/\bsynkti: (.+?)\s*$/gm)].at(-1)?.[1] ?? null;

@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { MIB } from '../../../core/units.js';
 import { type ContainerEngine, removeContainers } from './containers.js';
@@ -58,6 +58,13 @@ export class Machines {
   consoleOf(instanceId: string): string {
     const path = join(this.directoryOf(instanceId), 'agent.log');
     return existsSync(path) ? readFileSync(path, 'utf8') : '';
+  }
+
+  /** Adds a line to what {@link consoleOf} returns. */
+  print(instanceId: string, line: string): void {
+    if (this.#stopped) return;
+    mkdirSync(this.directoryOf(instanceId), { recursive: true });
+    appendFileSync(join(this.directoryOf(instanceId), 'agent.log'), `${line}\n`);
   }
 
   /**

@@ -62,8 +62,10 @@ export function planFromUserData(): (node: BootingNode) => Promise<BootPlan> {
     const plan = readUserData(Buffer.from(userData, 'base64').toString('utf8'), instanceId);
     const directory = nodeFilesDir(node.runDir);
     const s3 = clientOf(node);
+    let step = '';
     try {
       for (const fetch of plan.fetches) {
+        step = `aws s3 ${fetch.kind === 'file' ? 'cp' : 'sync'} s3://${fetch.bucket}/${fetch.key} ${fetch.path}`;
         await look(s3, fetch);
         const folder = folderOf(directory, fetch);
         const bringing = fetched.get(folder) ?? bring(s3, fetch, plan, directory);
@@ -76,6 +78,8 @@ export function planFromUserData(): (node: BootingNode) => Promise<BootPlan> {
       }
     } catch (error) {
       const { name, message } = error instanceof Error ? error : { name: '', message: String(error) };
+      // Like the boot script, which names the command that has failed, but not its error.
+      node.print(`${name}: ${message}\nsynkti: This node cannot boot: ${step} failed`);
       throw new DeployError(
         'RESOURCE',
         `${instanceId} cannot download a file of its user data: ${name}: ${message}`,
@@ -89,8 +93,13 @@ export function planFromUserData(): (node: BootingNode) => Promise<BootPlan> {
     const { SYNKTI_PREPARED_FILE: _, ...environment } = plan.environment;
     const command = plan.command.map((word) => hereOf(plan, word, directory) ?? word);
     const isSharing = command.some((word) => word.startsWith(directory) && readFileSync(word).includes(OWNER));
+    const failurePrefix = plan.endsOnFailure ? 'synkti: The agent failed: ' : undefined;
     // Former agents would remove the containers of other nodes and programs.
-    return { command: isSharing ? command : ['env', 'SYNKTI_DOCKER_SOCKET=/dev/null', ...command], environment };
+    return {
+      command: isSharing ? command : ['env', 'SYNKTI_DOCKER_SOCKET=/dev/null', ...command],
+      environment,
+      failurePrefix,
+    };
   };
 }
 

@@ -10,6 +10,8 @@ export function watchStarts({ listeners, cloud, settings, look, display }: Sessi
   listeners.push((event) => {
     const problem = failed.signal.aborted ? null : failedStartIn(event);
     if (problem === null) return;
+    // The node belongs to a stack that the user has deployed to a kept emulator, and that deployment reports it.
+    if (event.type === 'machine' && display.stack?.isDeleted === true) return;
     // If other agents run, the machine is not the cause, and the checks judge how the cluster recovers.
     if (event.type === 'machine' && servingSlots(look()) > 0) return;
     // A rehearsal that is kept ends only with Ctrl-C.

@@ -21,6 +21,8 @@ export interface NodePlan {
   /** Links to Node.js that the user data creates. */
   readonly nodeLinks: readonly string[];
   readonly needsDocker: boolean;
+  /** True if the node powers off when its agent keeps failing. */
+  readonly endsOnFailure: boolean;
   readonly hasBootCommands: boolean;
   /** One sentence for each setting of the user that only a real boot applies. */
   readonly skipped: readonly string[];
@@ -80,6 +82,7 @@ export function readUserData(text: string, where: string): NodePlan {
       unpacked,
       nodeLinks,
       needsDocker: lines.includes('systemctl enable --now docker'),
+      endsOnFailure: settingOf(unit, 'OnFailure') !== undefined,
       hasBootCommands: files.some(([written]) => written === BOOT_COMMANDS),
       skipped: files.flatMap(([written]) => SKIPPED[written] ?? []),
     };

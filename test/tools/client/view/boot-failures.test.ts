@@ -1,5 +1,6 @@
 import { expect, it, vi } from 'vitest';
-import { readBootFailures, reasonIn } from '../../../../tools/client/view/read.js';
+import { bootReportIn } from '../../../../core/text/boot-report.js';
+import { readBootFailures } from '../../../../tools/client/view/read.js';
 import { specOf } from '../../../core/fixtures.js';
 import { idOf, opsNode, view } from '../scene.js';
 
@@ -31,7 +32,7 @@ it('shows why the last nodes of a slot could not boot', async () => {
 });
 
 it('names the command for a console without a reason', () => {
-  expect(reasonIn('Powering off.')).toBe(null);
+  expect(bootReportIn('Powering off.')).toBe(null);
   const bootFailures = [{ slot: 0, count: 1, instanceId: 'i-1', reason: null }];
   expect(view([], { bootFailures }).issues.map(({ text }) => text)).toContain(
     'The last node of slot 0 ended before it served. For its console: aws ec2 get-console-output --instance-id i-1',

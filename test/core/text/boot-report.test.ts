@@ -1,0 +1,14 @@
+import { expect, it } from 'vitest';
+import { bootReportIn, crashedLine, RECOVERED_LINE, stalledLine } from '../../../core/text/boot-report.js';
+
+const BOOT = 'synkti: This node cannot boot: dnf failed\r\n';
+
+it.each<[string, string[], string | null]>([
+  ['the last line', [stalledLine('a'), BOOT], 'This node cannot boot: dnf failed'],
+  ["the journal's prefix", [`[  9.1] synkti-node[7]: ${stalledLine('a\nb')}`], 'The agent cannot start: a b'],
+  ['a wait that has ended', [stalledLine('a'), RECOVERED_LINE], null],
+  ['a later wait', [stalledLine('a'), RECOVERED_LINE, stalledLine('b')], 'The agent cannot start: b'],
+  ['a failure before the end of a wait', [BOOT, stalledLine('a'), RECOVERED_LINE], 'This node cannot boot: dnf failed'],
+  ['a crash that systemd repeats', [`synkti: The agent failed: ${crashedLine('a')}`], 'The agent failed: a'],
+  ['other programs', ['+ echo synkti: password\n', 'useradd: synkti: no home\n'], null],
+])('reads a console with %s', (_, lines, report) => expect(bootReportIn(lines.join(''))).toBe(report));
