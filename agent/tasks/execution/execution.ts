@@ -103,7 +103,7 @@ export class Execution {
     const hasOwnUser = this.#isProcess && users.isEnabled;
     this.#folders = this.#foldersWithHome(hasOwnUser ? join(runningDir(stateDir), homeOf(spec)) : undefined);
     this.#visibleFolders = this.#isProcess ? this.#folders : containerFolders(spec);
-    this.#workFolder = new WorkFolder(this.#options, this.#folders, this.#inputs, this.#models, signal);
+    this.#workFolder = new WorkFolder(this.#options, this.#folders, this.#inputs, signal);
     this.#finished = this.#runAndReportEnd();
   }
 

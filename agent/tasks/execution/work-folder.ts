@@ -35,7 +35,6 @@ import {
 } from '../files/provided-times.js';
 import { type Skips, scanFolder } from '../files/scan.js';
 import type { PreparedWorkdir } from '../inputs/workdir.js';
-import type { SharedModels } from '../models/shared-models.js';
 import { skipsVirtualEnvironments } from '../output/environments.js';
 import { FileKeeper, type FileSelection, readKeptSoFar } from '../output/kept-files.js';
 import { type ProvidedFiles, readProvidedFiles, saveOutput } from '../output/output.js';
@@ -77,7 +76,6 @@ export class WorkFolder {
   readonly #options: ExecutionContext;
   readonly #folders: ExecutionFolders & TaskFolders;
   readonly #inputs: ExecutionInputs;
-  readonly #models: SharedModels;
   readonly #signal: AbortSignal;
   readonly #keeper: FileKeeper;
   #providedOutput: ProvidedFiles = new Map();
@@ -102,13 +100,11 @@ export class WorkFolder {
     options: ExecutionContext,
     folders: ExecutionFolders & TaskFolders,
     inputs: ExecutionInputs,
-    models: SharedModels,
     signal: AbortSignal,
   ) {
     this.#options = options;
     this.#folders = folders;
     this.#inputs = inputs;
-    this.#models = models;
     this.#signal = signal;
     this.#keeper = new FileKeeper(options);
   }
@@ -355,11 +351,7 @@ export class WorkFolder {
   }
 
   #mounts(visible: TaskFolders, names: readonly (keyof TaskFolders)[]): Mount[] {
-    return [
-      ...names.map((name) => ({ folder: this.#folders[name], visibleFolder: visible[name] })),
-      // A program that copies its Hugging Face cache also copies the links to the node's model files.
-      ...this.#models.linkedFolders.map((folder) => ({ folder, visibleFolder: folder, belongsToAgent: true })),
-    ];
+    return names.map((name) => ({ folder: this.#folders[name], visibleFolder: visible[name] }));
   }
 
   /**

@@ -5,9 +5,10 @@
  *
  * @see https://huggingface.co/docs/huggingface_hub/guides/manage-cache
  */
-import { type FileHandle, mkdir, readdir, readlink, symlink } from 'node:fs/promises';
+import { copyFile, type FileHandle, mkdir, readdir, readlink, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { openRegularFile, type TaskView } from '../files/open-folder.js';
+import { tryClone } from './verified-copy.js';
 
 export interface ModelFile {
   /** The name of the repository's folder. */
@@ -49,10 +50,32 @@ export async function openBlob(hubCache: string, file: ModelFile, view: TaskView
 }
 
 /**
- * Puts a link into a cache that no task can change yet. There is none in `refs` or `snapshots`, so the library still asks
+ * Puts a file into a cache that no task can change yet. It adds nothing to `refs` or `snapshots`, so the library still asks
  * the Hub which files a model has now, and whether the task may have them.
+ *
+ * It must be an ordinary file. Programs edit, move, and archive their models, and ONNX Runtime refuses weights whose real
+ * path is not beside that of their model (https://github.com/microsoft/onnxruntime/pull/27374).
+ *
+ * @param mayCopy whether to copy the bytes if the file system cannot clone the file
+ * @returns how the cache got the file, or null if it did not
  */
-export async function linkBlob(hubCache: string, { repository, sha256 }: ModelFile, target: string): Promise<void> {
-  await mkdir(blobsFolder(hubCache, repository), { recursive: true });
-  await symlink(target, join(blobsFolder(hubCache, repository), sha256));
+export async function seedBlob(
+  hubCache: string,
+  { repository, sha256 }: ModelFile,
+  source: string,
+  mayCopy: boolean,
+): Promise<'cloned' | 'copied' | null> {
+  // The library would take a partial file for a complete one, and an empty folder is a damaged model to it.
+  const draft = join(hubCache, sha256);
+  await mkdir(hubCache, { recursive: true });
+  try {
+    const isCloned = await tryClone(source, draft);
+    if (!isCloned && !mayCopy) return null;
+    if (!isCloned) await copyFile(source, draft);
+    await mkdir(blobsFolder(hubCache, repository), { recursive: true });
+    await rename(draft, join(blobsFolder(hubCache, repository), sha256));
+    return isCloned ? 'cloned' : 'copied';
+  } finally {
+    await rm(draft, { force: true });
+  }
 }

@@ -1,7 +1,7 @@
 /**
  * The model files that a node has verified. Each is alone in a folder of the folder cache, which evicts it like any other:
  *
- *     <cache>/model-<SHA-256>/<SHA-256>                    the file, which all users can read
+ *     <cache>/model-<SHA-256>/<SHA-256>                    the file, of which each task gets a clone or a copy
  *     <cache>-models/<project>/<SHA-256>.<repository>      an empty file for each one that a project has used
  *
  * The hash alone makes a file safe to share. Projects only limit which files a task keeps from being evicted.
@@ -16,10 +16,15 @@ import { copyVerified } from './verified-copy.js';
 
 /**
  * The share of the disk that all model files together may take. A task may need the room, but cannot get back what is
- * linked into its cache.
+ * cloned into its cache.
  */
 const MAX_DISK_SHARE = 0.25;
 const PREFIX = 'model-';
+
+export interface StoredFile extends ModelFile {
+  readonly path: string;
+  readonly bytes: number;
+}
 
 export class ModelStore {
   static readonly #stores = new WeakMap<FolderCache, ModelStore>();
@@ -77,27 +82,32 @@ export class ModelStore {
     await this.#pending.get(project)?.catch(() => {});
   }
 
-  /** Returns the project's files with their paths. None is evicted until the caller releases it. */
-  async acquire(project: string): Promise<(ModelFile & { readonly path: string })[]> {
+  /** Returns the project's files. None is evicted until the caller releases it. */
+  async acquire(project: string): Promise<StoredFile[]> {
     const files = [];
     const { signal } = this.#draining;
     for (const entry of (await readdir(this.#indexOf(project)).catch(() => [])).slice(0, MAX_FILES)) {
       const [sha256, repository] = [entry.slice(0, 64), entry.slice(65)];
       // `acquire` would wait for a file that is being verified again.
+      const bytes = await this.#sizeOf(sha256);
       const found =
-        (await this.#sizeOf(sha256)) === null
+        bytes === null
           ? null
           : await this.#cache
               .acquire(PREFIX + sha256, () => Promise.reject(new Error('evicted')), signal)
               .catch(() => null);
       if (found === null) await rm(join(this.#indexOf(project), entry), { force: true }).catch(() => {});
-      else files.push({ repository, sha256, path: join(found.folder, sha256) });
+      else files.push({ repository, sha256, path: join(found.folder, sha256), bytes: bytes ?? 0 });
     }
     return files;
   }
 
   release({ sha256 }: ModelFile): void {
     this.#cache.release(PREFIX + sha256);
+  }
+
+  async hasRoomFor(bytes: number): Promise<boolean> {
+    return !isLowOnSpace(await this.#space(), bytes);
   }
 
   /** Tries to make room for this many bytes by evicting unused model files, and nothing else. */

@@ -1,9 +1,8 @@
 /**
- * Shares the Hugging Face models of one execution with the later tasks of its project on this node. It links the node's files
+ * Shares the Hugging Face models of one execution with the later tasks of its project on this node. It clones the node's files
  * into the task's private cache before the start, and hands new ones to the node while the task runs and when it ends.
  * No problem here affects the task, which then only downloads the model itself.
  */
-import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { metadataOf } from '../../../core/tasks/queue/metadata.js';
 import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
@@ -13,8 +12,9 @@ import type { Log } from '../../base/log.js';
 import { serialQueue } from '../../base/serial-queue.js';
 import type { FolderCache } from '../inputs/folder-cache.js';
 import { shortDigest } from '../versions/pin-store.js';
-import { linkBlob, listBlobs, MAX_FILES, type ModelFile, openBlob } from './hub-cache.js';
+import { listBlobs, MAX_FILES, type ModelFile, openBlob, seedBlob } from './hub-cache.js';
 import { ModelStore } from './model-store.js';
+import { MAX_COPIED_BYTES } from './verified-copy.js';
 
 interface SharedModelsOptions {
   readonly spec: TaskSpec;
@@ -43,7 +43,8 @@ export class SharedModels {
   readonly #store: ModelStore;
   readonly #project: string;
   readonly #enqueue = serialQueue();
-  readonly #linked: (ModelFile & { readonly path: string })[] = [];
+  /** The node's files that share their blocks with the task's, so that evicting them would free nothing. */
+  readonly #cloned: ModelFile[] = [];
   /** The files that the task has got from the node, or given to it. */
   readonly #known = new Set<string>();
   #watched: { readonly hubCache: string; readonly user: number } | null = null;
@@ -62,20 +63,13 @@ export class SharedModels {
     await Promise.race([this.#store.settled(this.#project), timeout]);
     waited.abort();
     // The room that the task has reserved comes first.
-    await this.#store.freeUpSpace((this.#options.spec.diskGiB ?? 0) * 1_024 * MIB).catch(this.#warn);
-    for (const file of await this.#store.acquire(this.#project)) {
-      this.#linked.push(file);
-      await linkBlob(hubCache, file, file.path).then(() => this.#known.add(modelFileId(file)), this.#warn);
-    }
+    const reservedBytes = (this.#options.spec.diskGiB ?? 0) * 1_024 * MIB;
+    await this.#store.freeUpSpace(reservedBytes).catch(this.#warn);
+    await this.#seed(hubCache, reservedBytes);
     this.#watched = { hubCache, user };
     this.#timer = setInterval(() => {
       void this.#enqueue(() => this.#store.freeUpSpace(0).then(() => this.#collect())).catch(this.#warn);
     }, WATCH_INTERVAL_MS).unref();
-  }
-
-  /** The node's folders into which the task's links lead. Each has only one model file. */
-  get linkedFolders(): readonly string[] {
-    return this.#linked.map(({ path }) => dirname(path));
   }
 
   onNodeDraining(): void {
@@ -91,9 +85,22 @@ export class SharedModels {
     await this.#enqueue(() => this.#collect()).catch(this.#warn);
   }
 
-  /** Lets the node evict the linked files. The output can have links to them, so its upload must have ended. */
+  /** Lets the node evict the files that it has cloned for the task. */
   release(): void {
-    for (const file of this.#linked.splice(0)) this.#store.release(file);
+    for (const file of this.#cloned.splice(0)) this.#store.release(file);
+  }
+
+  async #seed(hubCache: string, reservedBytes: number): Promise<void> {
+    let copiedBytes = 0;
+    for (const file of await this.#store.acquire(this.#project)) {
+      const hasRoom = await this.#store.hasRoomFor(reservedBytes + file.bytes).catch(() => false);
+      const mayCopy = hasRoom && copiedBytes + file.bytes <= MAX_COPIED_BYTES;
+      const how = await seedBlob(hubCache, file, file.path, mayCopy).catch(this.#warn);
+      if (how === 'cloned' || how === 'copied') this.#known.add(modelFileId(file));
+      if (how === 'copied') copiedBytes += file.bytes;
+      if (how === 'cloned') this.#cloned.push(file);
+      else this.#store.release(file);
+    }
   }
 
   async #collect(): Promise<void> {

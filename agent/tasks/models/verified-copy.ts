@@ -7,9 +7,18 @@ import { MIB } from '../../../core/units.js';
 import type { FillTarget } from '../inputs/folder-cache.js';
 
 const CHUNK_BYTES = MIB;
+/** Without clones, each task waits for copies of its project's models, even of those that it will not use. */
+export const MAX_COPIED_BYTES = 2_048 * MIB;
+
+/** Returns false if the file system cannot clone. On the XFS of the nodes, a clone takes no time and no space. */
+export const tryClone = (source: string, target: string): Promise<boolean> =>
+  copyFile(source, target, constants.COPYFILE_FICLONE_FORCE).then(
+    () => true,
+    () => false,
+  );
 
 /**
- * Copies the first `bytes` into the folder, under the name of their hash. Tasks can read the copy, but not change it.
+ * Copies the first `bytes` into the folder, under the name of their hash. Only the agent can change the copy.
  * @throws if the hash differs
  */
 export async function copyVerified(
@@ -19,11 +28,8 @@ export async function copyVerified(
   target: FillTarget,
 ): Promise<void> {
   const draft = join(target.scratch, sha256);
-  // On XFS, a clone takes no time and no space.
-  const isCloned = await copyFile(`/proc/self/fd/${source.fd}`, draft, constants.COPYFILE_FICLONE_FORCE).then(
-    () => true,
-    () => false,
-  );
+  const isCloned = await tryClone(`/proc/self/fd/${source.fd}`, draft);
+  if (!isCloned && bytes > MAX_COPIED_BYTES) throw new Error('it is too large for a file system without clones');
   // In Node.js 24, a clone keeps the owner of its source, and a later task with that user could change the model.
   if (isCloned) await chown(draft, process.getuid?.() ?? 0, process.getgid?.() ?? 0);
   const copy = await open(draft, isCloned ? 'r' : 'w');
@@ -45,7 +51,7 @@ export async function copyVerified(
   } finally {
     await copy.close();
   }
-  // Programs copy the mode with a file, and expect to be able to overwrite their copy. Only the agent owns this one.
+  // The file of each later task gets this mode, which a download has too.
   await chmod(draft, 0o644);
   await rename(draft, join(target.folder, sha256));
 }

@@ -12,8 +12,6 @@ import { childPath, type LinkedFile } from '../files/scan.js';
 export interface Mount {
   readonly folder: string;
   readonly visibleFolder: string;
-  /** True for a folder that the task can only read. Any other must be inside the working folder. */
-  readonly belongsToAgent?: boolean;
 }
 
 /** Linux gives up after this many links in one path (path_resolution(7)). */

@@ -140,8 +140,8 @@ export async function selectFiles(scan: FolderScan, options: FolderOptions) {
     if (await isUnchanged(file, options)) unchanged.push(file.path);
     files.push({ ...file, rawPath: childPath(rawOutputPath, file.rawPath) });
   }
-  const mounts = [{ folder: outputFolder, visibleFolder }, ...(options.mounts ?? [])].filter(
-    ({ folder, belongsToAgent }) => belongsToAgent === true || isRealFolder(folder, workFolder),
+  const mounts = [{ folder: outputFolder, visibleFolder }, ...(options.mounts ?? [])].filter(({ folder }) =>
+    isRealFolder(folder, workFolder),
   );
   // Tools such as Weights & Biases create links to their caches. That must not cost the results of a long run.
   for (const [path, { rawPath }] of scan.symlinks) {

@@ -44,37 +44,22 @@ describe('the tasks of a node', { skip: !isRoot }, () => {
     };
   }
 
-  it('get the files of their project as read-only links, and nothing else of its cache', async () => {
+  it("get their project's files as ordinary files of their own, and nothing else of its cache", async () => {
     const run = runner();
     await run(`printf weights > ${WEIGHTS}; echo small > ${'a'.repeat(40)}; mkdir ../refs ../snapshots; chmod 4777 *`);
-    expect(await run(`ls ..; ls; cat *; stat -L -c ' %a %u' *; (echo > ${WEIGHTS}) 2>/dev/null || echo denied`)).toBe(
-      `blobs\n${WEIGHTS}\nweights 644 0\ndenied\n`,
+    expect(await run(`ls -A ../.. ..; ls; cat *; stat -c ' %F %a %h' *; [ -O ${WEIGHTS} ] && echo own`)).toBe(
+      `..:\nblobs\n\n../..:\n${REPOSITORY}\n${WEIGHTS}\nweights regular file 644 1\nown\n`,
     );
-    // A forced download replaces only the task's own link.
-    expect(await run(`echo new > new; mv -f new ${WEIGHTS}; cat *`)).toBe('new\n');
+    expect(await run(`printf ' tuned' >> ${WEIGHTS}; mv ${WEIGHTS} moved; tar c moved | tar xO`)).toBe('weights tuned');
     expect(await run('cat *')).toBe('weights');
     expect(await run('ls', '/another')).toBe('');
     expect(await run('ls', '/project', { environment: { HF_HOME: '/elsewhere' } })).toBe('');
   });
 
-  it('can overwrite their copy of a file', async () => {
+  it('get no copy that would take the room which they have reserved', async () => {
     const run = runner();
     await run(`printf weights > ${WEIGHTS}`);
-    expect(await run(`cp ${WEIGHTS} copy; printf tuned > copy; cat copy`)).toBe('tuned');
-  });
-
-  it('upload the file behind a link that they have copied into their output, but nothing else of the node', async () => {
-    const node = openNode();
-    await runner(node)(`printf weights > ${WEIGHTS}`);
-    writeFileSync(join(node.cache.root, 'private'), 'secret');
-    const script = [
-      `cp -r ../marker/home/.cache/huggingface/hub/${REPOSITORY}/blobs out`,
-      `ln -s $(dirname $(readlink out/blobs/${WEIGHTS}))/../private out/escape`,
-    ];
-    const workdir = await uploadWorkdir(bucket, { [START]: script.join('; ') });
-    const task = taskWith({ work: { kind: 'process', command: ['sh', START] }, workdir, output: 'out' });
-    const { events } = await node.run(withMetadata(task, { runPlace: { root: '/project' } }), 'tasks/outputs/job/');
-    expect(events.at(-1)).toMatchObject({ type: 'output-saved', files: 1, bytes: 'weights'.length, omitted: 1 });
+    expect(await run('ls', '/project', { diskGiB: 1_000_000 })).toBe('');
   });
 
   it('get no file with the wrong hash, and none that its task has only linked', async () => {
@@ -93,7 +78,7 @@ describe('the tasks of a node', { skip: !isRoot }, () => {
     expect(await run('cat *')).toBe('weights');
   });
 
-  it('keep their linked files while they run, however little room there is', async () => {
+  it('keep their files while they run, however little room there is', async () => {
     const node = openNode();
     const run = runner(node);
     await run(`printf weights > ${WEIGHTS}`);
