@@ -23,9 +23,10 @@ export const RENEW_IDLE_LIST_MS = HOUR_MS;
 /**
  * - quiet: the program shows no output, no checkpoint, and no noticeable use of the CPU or a GPU.
  * - setup: the same holds for the setup, so the program has not started.
+ * - silent: the program is busy, but has stopped its regular output and saves. Release 0.9.0 describes this as `quiet`.
  * - gpu: the program is active, but a GPU that it has reserved is not.
  */
-export type IdleKind = 'quiet' | 'setup' | 'gpu';
+export type IdleKind = 'quiet' | 'setup' | 'silent' | 'gpu';
 
 const IDLENESS = {
   kind: (field) => field.word<IdleKind>(),
@@ -89,6 +90,8 @@ export function idleText(subject: string, { kind, idleGpus = 1, gpus = 1 }: Idle
     const which = gpus === 1 ? 'its GPU' : idleGpus === gpus ? `its ${gpus} GPUs` : `${idleGpus} of its ${gpus} GPUs`;
     return `${subject} has not used ${which} ${span}.`;
   }
+  if (kind === 'silent')
+    return `${subject} may hang: it used to print or save regularly, but has done neither ${span}.`;
   return kind === 'setup'
     ? `${subject} may hang: its setup has had no output or noticeable CPU use ${span}.`
     : `${subject} may hang: it has had no output, checkpoint, or noticeable CPU or GPU use ${span}.`;

@@ -96,3 +96,51 @@ describe('the GPUs of a busy task', () => {
     expect(program.pass(11, { cpuShare: 1, gpuPercents: [0] })?.kind).toBe('gpu');
   });
 });
+
+describe('a busy task', () => {
+  const BUSY = { cpuShare: 1, gpuPercents: [100] };
+
+  /** Returns a program that has printed this often, with these minutes before each time. */
+  function printed(times: number, gapMinutes: number, stage: Stage = 'program'): Program {
+    const program = Object.assign(new Program(), { stage });
+    for (let left = times; left > 0; left--) {
+      program.pass(gapMinutes - 1 / 6, BUSY);
+      program.pass(1 / 6, { ...BUSY, hasWritten: true });
+    }
+    return program;
+  }
+
+  it.each([
+    [6, 1, 30],
+    [5, 4, 40],
+  ])('that has printed %i times, every %i minutes, gets a warning after %i more', (times, gap, minutes) => {
+    const program = printed(times, gap);
+    expect(program.pass(minutes - 1 / 6, BUSY)).toBeNull();
+    expect(program.pass(1 / 6, BUSY)).toEqual({ kind: 'silent', sinceMs: times * gap * MINUTE });
+    expect(program.pass(1 / 6, { ...BUSY, hasWritten: true })).toBeNull();
+    // The long gap is now part of its rhythm.
+    expect(program.pass(5 * minutes, BUSY)).toBeNull();
+  });
+
+  it.each([
+    ['has printed only as it started', printed(24, 1 / 6)],
+    ['has printed only four times', printed(4, 2)],
+    ['is a setup that compiles', printed(20, 1, 'setup')],
+  ])('that %s gets no warning', (_, program) => {
+    expect(program.pass(600, BUSY)).toBeNull();
+  });
+
+  it('does not count a pause', () => {
+    const program = printed(10, 1);
+    program.pass(11, { ...BUSY, isPaused: true });
+    expect(program.pass(29, BUSY)).toBeNull();
+    expect(program.pass(1, BUSY)?.kind).toBe('silent');
+  });
+
+  it('gets only one warning if it goes quiet soon after its last output', () => {
+    const program = printed(10, 1);
+    program.pass(2, BUSY);
+    expect(program.pass(29, { gpuPercents: [0] })).toBeNull();
+    expect(program.pass(2, { gpuPercents: [0] })?.kind).toBe('quiet');
+  });
+});
