@@ -1,5 +1,6 @@
 /** Pauses the program of one execution during an outage of S3, and tells the user: see core/tasks/worker/running/pause.ts. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { PAUSE_EFFECT } from '../../../core/tasks/queue/reports/pauses.js';
 import { taskKey } from '../../../core/tasks/queue/task.js';
 import { messageOf } from '../../../core/text/error-message.js';
 import { showSpan, timeText } from '../../../core/text/format.js';
@@ -68,7 +69,7 @@ export class OutagePause {
       await this.#wake();
       const seconds = Math.max(1, Math.round((Date.now() - since.getTime()) / SECOND_MS));
       this.#options.note(
-        `The task was paused for ${showSpan(seconds * SECOND_MS)} from ${timeText(since.getTime())} UTC, because no node could reach S3. It has continued where it was.`,
+        `The task was paused for ${showSpan(seconds * SECOND_MS)} from ${timeText(since.getTime())} UTC, because no node could reach S3. It has continued where it was. ${PAUSE_EFFECT}`,
       );
     });
   }

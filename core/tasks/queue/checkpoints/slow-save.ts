@@ -28,6 +28,14 @@ export function summarizeChanges(
   return { count: files.length, bytes: files.reduce((sum, { bytes }) => sum + bytes, 0), largest: largest.path };
 }
 
+/** Matches the remedy at the end of each text about a slow save. */
+const REMEDY =
+  /\. (That is little, so|Keep fewer files, or|Change less between saves, or|Set chunkedCheckpoints in) .*$/;
+
+/** Names an outage as the cause of a slow save, in place of any remedy. Other problems stay as they are. */
+export const withOutageAsCause = (problem: string): string =>
+  problem.replace(REMEDY, ", because the node's requests to S3 have been failing");
+
 /** Returns the continuation of a sentence that says that a save is too slow. It has no final period. */
 export function slowSaveText({ count, bytes, largest }: ChangedFiles, hasChunks: boolean): string {
   const name = largest.length > MAX_NAME_LENGTH ? `...${largest.slice(3 - MAX_NAME_LENGTH)}` : largest;

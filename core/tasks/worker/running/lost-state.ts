@@ -1,6 +1,6 @@
 /** Tells the user that the last state of an ended program stays unsaved, why, and how much work that costs. */
 import { usesChunks } from '../../chunks/feature.js';
-import { slowSaveText } from '../../queue/checkpoints/slow-save.js';
+import { slowSaveText, withOutageAsCause } from '../../queue/checkpoints/slow-save.js';
 import { lostWorkText } from '../../queue/checkpoints/unsaved.js';
 import { logKey } from '../../queue/keys.js';
 import { committedWorkMs, withLine } from '../../queue/leases.js';
@@ -10,12 +10,20 @@ import { emit, executionId } from '../step.js';
 import { executionOutcome, workDoneMs } from './program.js';
 import type { OwnedTask } from './task-state.js';
 
+/** A save that has met an outage of S3 says nothing about the node's load or the task's files. */
+export function explainSlowSave({ outage }: WorkerState, { saves }: OwnedTask, problem: string): string {
+  const { failures, lostSinceMs, regainedMs } = outage;
+  const hasEndedSince = regainedMs !== null && saves.upload !== null && regainedMs > saves.upload.startedMs;
+  const isOutage = failures !== null || lostSinceMs !== null || hasEndedSince;
+  return (isOutage ? withOutageAsCause(problem) : problem).slice(0, MAX_SAVE_PROBLEM);
+}
+
 /** Ends the saves of an execution. The lease that ends the execution records the problem (next-lease.ts). */
 export function giveUpLastState(state: WorkerState, task: OwnedTask, reason: string): void {
   const { saves, spec, leaseState } = task;
   if (saves.isFinalSaveOver) return;
   saves.isFinalSaveOver = true;
-  saves.problem = reason.slice(0, MAX_SAVE_PROBLEM);
+  saves.problem = explainSlowSave(state, task, reason);
   const savedMs = saves.uncommitted?.doneMs ?? committedWorkMs(leaseState.lease, spec);
   const lostMs = workDoneMs(task, state.nowMs) - savedMs;
   const isDone = executionOutcome(task) === 'done' && task.output !== 'uploading';

@@ -10,13 +10,13 @@ import { invariant } from '../../../invariant.js';
 import { after, earliest, type MonoMs, NEVER, wallMs } from '../../../time.js';
 import { HOUR_MS } from '../../../units.js';
 import { manifestKey } from '../../queue/keys.js';
-import { MAX_SAVE_PROBLEM, withCheckpoint } from '../../queue/reports/attempt-extras.js';
+import { withCheckpoint } from '../../queue/reports/attempt-extras.js';
 import type { CheckpointRef, Lease } from '../../queue/task.js';
 import type { WorkerEvent } from '../port.js';
 import type { Drain, WorkerState } from '../state.js';
 import { emit, executionId, log, scheduleIfFuture } from '../step.js';
 import { isHolder } from './lease-writes.js';
-import { giveUpLastState, whyOutOfTime } from './lost-state.js';
+import { explainSlowSave, giveUpLastState, whyOutOfTime } from './lost-state.js';
 import { currentPause, executionOutcome, nextPeriodicSaveMs, workDoneMs } from './program.js';
 import { cpuOfImage } from './suspend.js';
 import type { CheckpointUpload, OwnedTask } from './task-state.js';
@@ -224,7 +224,7 @@ export function handleSaveFailed(state: WorkerState, task: OwnedTask, reason: st
   const { upload } = saves;
   // The host can report a failure after the worker has already timed the upload out.
   if (upload === null) return;
-  const problem = reason.slice(0, MAX_SAVE_PROBLEM);
+  const problem = explainSlowSave(state, task, reason);
   log(state, 'warn', 'checkpoint-failed', {
     ...executionId(task),
     seq: upload.seq,

@@ -14,6 +14,7 @@ import type { TaskSpec } from '../../queue/task.js';
 import { callStore } from '../requests.js';
 import type { WorkerState } from '../state.js';
 import { emit, executionId, log, scheduleIfFuture } from '../step.js';
+import { explainSlowSave } from './lost-state.js';
 import { workDoneMs } from './program.js';
 import { hasUnsavedState } from './saves.js';
 import type { CheckpointUpload, OwnedTask } from './task-state.js';
@@ -26,7 +27,7 @@ export function reconcileUnsaved(state: WorkerState, task: OwnedTask): void {
   const { saves } = task;
   if (task.program !== 'running' || task.stopReason !== null || task.notification !== null) return;
   if (saves.reportDueMs === null) {
-    const overdue = findOverdueSave(task);
+    const overdue = findOverdueSave(state, task);
     if (overdue === null || scheduleIfFuture(state, overdue.atMs)) return;
     saves.problem = overdue.problem;
     saves.reportDueMs = state.nowMs;
@@ -54,7 +55,10 @@ function slowSaveProblem(spec: TaskSpec, { files }: CheckpointUpload): string {
 }
 
 /** Returns what keeps the next checkpoint from being saved, and when it will have cost an interval. */
-function findOverdueSave(task: OwnedTask): { readonly atMs: MonoMs; readonly problem: string } | null {
+function findOverdueSave(
+  state: WorkerState,
+  task: OwnedTask,
+): { readonly atMs: MonoMs; readonly problem: string } | null {
   const { saves, spec, startedMs } = task;
   if (spec.checkpoint === null || startedMs === null) return null;
   const { intervalMs } = spec.checkpoint;
@@ -62,7 +66,11 @@ function findOverdueSave(task: OwnedTask): { readonly atMs: MonoMs; readonly pro
     return { atMs: after(saves.lastSavedMs ?? startedMs, intervalMs ?? 0), problem: saves.problem };
   }
   if (saves.upload !== null) {
-    return { atMs: after(saves.upload.startedMs, patienceMs(spec)), problem: slowSaveProblem(spec, saves.upload) };
+    const atMs = after(saves.upload.startedMs, patienceMs(spec));
+    // With a short interval, the save is overdue before the next renewal of the lease has shown whether S3 works.
+    const { failures, workedMs } = state.outage;
+    if (failures === null && (workedMs ?? 0) <= saves.upload.startedMs) return null;
+    return { atMs, problem: explainSlowSave(state, task, slowSaveProblem(spec, saves.upload)) };
   }
   if (intervalMs === null || saves.changedSinceMs === null || hasUnsavedState(task)) return null;
   const problem = `the task changed its files more than ${showSpan(intervalMs)} ago, but has not replaced its marker since`;
