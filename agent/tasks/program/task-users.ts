@@ -104,8 +104,11 @@ const REMOVE_SCRIPT = 'rm -rf -- "$@" 2>/dev/null || { chmod -R -- u+rwX "$@"; r
 /** Returns a command that deletes files and folders. */
 export const removalCommand = (...paths: readonly string[]): string[] => ['sh', '-c', REMOVE_SCRIPT, 'sh', ...paths];
 
-/** The folders on a node in which every user can create files. */
-const WORLD_WRITABLE_FOLDERS = ['/tmp', '/var/tmp', '/dev/shm', '/dev/mqueue', '/run/lock'];
+/**
+ * The folders on a node in which every user can create files. The Deep Learning AMIs mount the instance store
+ * at the last one. `find` goes on after a folder that does not exist.
+ */
+const WORLD_WRITABLE_FOLDERS = ['/tmp', '/var/tmp', '/dev/shm', '/dev/mqueue', '/run/lock', '/opt/dlami/nvme'];
 
 /** Kills a user's processes, and deletes its files in world-writable folders and its System V IPC objects. */
 export async function cleanUpUser(user: number): Promise<void> {

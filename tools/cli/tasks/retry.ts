@@ -14,6 +14,7 @@ import { MAX_ON_DEMAND_AFTER } from '../../../core/tasks/queue/nodes/request-fie
 import type { TaskSpec } from '../../../core/tasks/queue/task.js';
 import { countText, several, show, timeText, wrap } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
+import { withChangedSettings } from '../../client/run/settings.js';
 import { retriedCheckpointNote } from '../../client/tasks/continue/local-checkpoint.js';
 import { keepSourceCheckpoints } from '../../client/tasks/continue/newer-notes.js';
 import { renewData } from '../../client/tasks/data/data-upload.js';
@@ -65,6 +66,15 @@ export function readOnDemandChange({ onDemand, onDemandAfter: text }: RetryFlags
   );
 }
 
+/** Returns the options that the flags change, as `run --continue` takes them over. The flags must be valid. */
+function changedSettings({ memory, onDemand, onDemandAfter: after }: RetryFlags) {
+  return {
+    ...(memory !== undefined && { memory: /^\d+$/.test(memory) ? Number(memory) : memory }),
+    ...(onDemand === true && { onDemand }),
+    ...(onDemand !== true && after !== undefined && { onDemandAfter: after === 'none' ? undefined : Number(after) }),
+  };
+}
+
 /** @returns the exit code. @throws UserError, AwsFailure */
 export async function retry(
   queue: RetryQueue,
@@ -88,7 +98,8 @@ export async function retry(
   // A run without a checkpoint is free to use the format that the cluster has today.
   const runs = spared.runs
     .map((run) => (run.resume === null ? withChunks(run, offersChunks(queue.spec)) : run))
-    .map(ignoresOnDemand(session, queue.spec) ? withoutOnDemand : change);
+    .map(ignoresOnDemand(session, queue.spec) ? withoutOnDemand : change)
+    .map((run) => withChangedSettings(run, changedSettings(flags)));
   for (const run of runs) {
     const problem = whyNoOnDemand(run, queue.spec);
     if (problem !== null) throw new UserError(`${run.id} ${problem} For a retry, add --on-demand-after none.`);

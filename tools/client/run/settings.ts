@@ -65,6 +65,14 @@ export function withSettings(task: TaskSpec, fields: Table, root: string): TaskS
   return withMetadata(task, { runSettings: { ...stored, root } });
 }
 
+/** Returns the task with these options in its stored settings, in place of those that they replace. Undefined removes one. */
+export function withChangedSettings(task: TaskSpec, changes: Partial<Record<Key, unknown>>): TaskSpec {
+  const { runSettings } = metadataOf(task);
+  if (runSettings === undefined) return task;
+  const kept = withoutKeys(runSettings, Object.keys(changes).flatMap(replacedBy));
+  return withMetadata(task, { runSettings: withoutKeys({ ...kept, ...changes }, []) });
+}
+
 export interface RunSettings {
   readonly command: readonly string[];
   readonly fields: Table;
@@ -87,7 +95,8 @@ export interface InheritedSettings extends RunSettings {
  */
 export async function readInherited(queue: TaskQueue, name: string, named: RunSettings): Promise<InheritedSettings> {
   const { tasks } = await findTasks(queue, [name]);
-  const view = tasks.find(({ state }) => state !== 'done') ?? tasks[0];
+  // A retry can have changed the settings of some members.
+  const [view] = tasks.toSorted((a, b) => b.run - a.run || Number(a.state === 'done') - Number(b.state === 'done'));
   const spec = view === undefined ? null : await specOf(queue.store, view);
   if (spec !== null && metadataOf(spec).runSettings !== undefined) {
     return inheritSettings(withoutContinuation(spec), view?.array === name, named);
