@@ -13,6 +13,7 @@ import { ExecutionInputs } from './execution/execution-inputs.js';
 import type { ExecutionContext, ExecutionOptions } from './execution/execution-options.js';
 import { isNearlyFull, readDiskSpace } from './files/disk-space.js';
 import { type Fill, type FolderCache, removeFolder } from './inputs/folder-cache.js';
+import { isDownloadFailure } from './inputs/workdir.js';
 
 /** What the executions and preparations of a node have in common. */
 export type SharedExecutionOptions = Omit<ExecutionOptions, 'spec' | 'fencingToken' | 'restore'>;
@@ -52,8 +53,11 @@ export class Preparations {
     const released = new Promise((resolve) => signal.addEventListener('abort', resolve));
     this.#lastFetch = this.#lastFetch
       .then(() => fetchInputs(context, inputs, signal))
-      .then(() => null, messageOf)
-      .then((problem) => this.#options.onEvent({ type: 'inputs-prepared', id, problem }));
+      .then(
+        () => ({ problem: null }),
+        (error) => ({ problem: messageOf(error), isIndexDown: isDownloadFailure(error) }),
+      )
+      .then((outcome) => this.#options.onEvent({ type: 'inputs-prepared', id, ...outcome }));
     const ended = Promise.all([this.#lastFetch, released]).then(() => {
       inputs.release();
       this.#running.delete(id);
@@ -95,7 +99,7 @@ function withEarlyFills(cache: FolderCache): FolderCache {
       try {
         await fill({ ...target, freeUpSpace });
       } catch (error) {
-        throw new EarlyFillFailed(messageOf(error));
+        throw new EarlyFillFailed(messageOf(error), { cause: error });
       }
     };
   return { ...cache, acquire: (name, fill, signal) => cache.acquire(name, early(fill), signal) };

@@ -22,6 +22,7 @@ import { isLocalType } from '../../../core/hardware/instance-sizes.js';
 import { archivedTimeUs } from '../../../core/tasks/continuation/edits.js';
 import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
 import { workdirKey } from '../../../core/tasks/queue/keys.js';
+import { DOWNLOAD_FAILED } from '../../../core/tasks/queue/reports/failure-cause.js';
 import type { Workdir } from '../../../core/tasks/queue/task.js';
 import { EMPTY_PYTHON } from '../../../core/tasks/rules.js';
 import { MAX_PINS_TEXT } from '../../../core/tasks/versions/pins.js';
@@ -58,6 +59,15 @@ class SetupFailed extends Error {
     this.output = output;
   }
 }
+
+/** The installer of `synkti run` could not download the pinned packages. That can pass. */
+export class DownloadFailed extends SetupFailed {}
+
+export const isDownloadFailure = (error: unknown): boolean =>
+  error instanceof DownloadFailed || (error instanceof Error && error.cause instanceof DownloadFailed);
+
+/** The last line of tools/client/run/node/install.py. A task brings its own copy of that, which can be from release 0.9.0. */
+export const INDEX_UNREACHABLE = /^The installation failed\. The node cannot reach the package index\..*\s*$(?!\n)/m;
 
 type ArchiveFiles = ReturnType<typeof unzip>;
 
@@ -208,8 +218,12 @@ async function writeFiles(files: ArchiveFiles, cachedFolder: string): Promise<vo
  * Returns a script that creates a virtual environment in which the machine image's packages stay visible. If Python or
  * its `venv` module is missing, the setup runs without one. In a rehearsal, the visible packages would be those of the
  * user's own machine.
+ *
+ * Systems of the Red Hat family install compiled packages into `lib64`, and Synkti reads only `lib`. Since Python 3.15,
+ * `venv` no longer links the two: https://github.com/python/cpython/pull/137139
  */
 const createVenvScript = (...flags: readonly string[]): string => `command -v python3 >/dev/null &&
+  mkdir -p "$VIRTUAL_ENV/lib" && { [ -e "$VIRTUAL_ENV/lib64" ] || ln -s lib "$VIRTUAL_ENV/lib64"; } &&
   ${['python3 -m venv', ...flags].join(' ')} $([ -n "$${EMPTY_PYTHON}" ] || echo --system-site-packages) "$VIRTUAL_ENV" >/dev/null 2>&1 ||
   { rm -rf "$VIRTUAL_ENV"/*; unset VIRTUAL_ENV; }`;
 
@@ -257,7 +271,7 @@ async function runSetup(
       stateDir: scratch,
     });
     if (!started.ok) throw new SetupFailed(`the setup did not start: ${started.error.reason}`, Buffer.alloc(0));
-    await waitForSetup(started.value, logPath, signal);
+    await waitForSetup(started.value, logPath, signal, request?.action === 'repeat');
     const reply = await readRegularFile(join(cacheFolder, INSTALLER_REPLY), MAX_PINS_TEXT / 8).catch(() => null);
     if (reply !== null) await writeFile(join(folder, INSTALLER_REPLY), reply, { mode: 0o600 });
     // The installer leaves the bytecode of the node's own Python to the node. A local task can write it itself.
@@ -279,7 +293,7 @@ async function runSetup(
 }
 
 /** Waits for the setup's program, and stops it if the signal aborts. Rejects unless the setup succeeded. */
-async function waitForSetup(program: Program, logPath: string, signal: AbortSignal): Promise<void> {
+async function waitForSetup(program: Program, logPath: string, signal: AbortSignal, isPinned: boolean): Promise<void> {
   const cancel = () => program.stop(STOP_TIMEOUT_MS);
   signal.addEventListener('abort', cancel);
   if (signal.aborted) cancel();
@@ -291,6 +305,8 @@ async function waitForSetup(program: Program, logPath: string, signal: AbortSign
   if (exit.exitCode === 0) return;
   const { bytes: output } = await readEnd(logPath, MAX_OUTPUT_BYTES);
   const outcome = exit.exitCode === null ? `was ended by ${exit.signal}` : `exited with code ${exit.exitCode}`;
+  if (isPinned && INDEX_UNREACHABLE.test(output.toString()))
+    throw new DownloadFailed(`the setup ${outcome}, ${DOWNLOAD_FAILED}`, output);
   throw new SetupFailed(`the setup ${outcome}`, output);
 }
 

@@ -8,7 +8,6 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { sourceOf } from '../../../core/tasks/queue/continuation/continuation.js';
 import { metadataOf } from '../../../core/tasks/queue/metadata.js';
-import type { CheckpointRef } from '../../../core/tasks/queue/task.js';
 import type { Pins } from '../../../core/tasks/versions/pins.js';
 import type { Versions } from '../../../core/tasks/versions/versions.js';
 import { messageOf } from '../../../core/text/error-message.js';
@@ -18,14 +17,13 @@ import type { TaskImages } from '../inputs/images.js';
 import type { StartResult } from '../program/program.js';
 import { listInstalled } from './installed.js';
 import { listModels } from './models.js';
-import { PinStore, type PinStoreOptions, type PinTarget, shortDigest } from './pin-store.js';
+import { PinStore, type PinTarget, shortDigest } from './pin-store.js';
 import { type PinnedImageOptions, startFromPinnedImage } from './pinned-image.js';
 import { providePinnedSetup, type SetupFolders } from './pinned-setup.js';
+import { type DownloadOptions, repeatDownload } from './repeated-download.js';
 
-export interface VersionsOptions extends PinStoreOptions {
+export interface VersionsOptions extends DownloadOptions {
   readonly images: TaskImages;
-  /** The checkpoint from which the execution resumes, if any. */
-  readonly restore: CheckpointRef | null;
 }
 
 const CHANGE_CAUSES = {
@@ -68,7 +66,13 @@ export class ExecutionVersions {
   async provideSetup(folders: SetupFolders): Promise<string> {
     const { spec } = this.#options;
     if (metadataOf(spec).pins?.hasInstaller === true) {
-      const { target, pins, path, versions } = await providePinnedSetup(spec, folders, this.#store, this.#signal);
+      const { target, pins, path, versions } = await providePinnedSetup(
+        spec,
+        folders,
+        this.#store,
+        this.#signal,
+        (install) => repeatDownload(install, this.#options, this.#signal),
+      );
       this.#report(target, pins, versions, CHANGE_CAUSES.pinned);
       return path;
     }

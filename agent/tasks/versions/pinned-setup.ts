@@ -46,12 +46,14 @@ const FOR_GPU = ' for a GPU';
 /**
  * Returns the cached folder of a setup with the submission's pinned versions, and installs them if the node lacks it.
  * If the submission has no pins yet, it chooses the versions and stores them in the bucket.
+ * @param repeat repeats an installation of pinned versions after a failed download
  */
 export async function providePinnedSetup(
   spec: TaskSpec,
   folders: SetupFolders,
   store: PinStore,
   signal: AbortSignal,
+  repeat: (install: () => Promise<string>) => Promise<string>,
 ): Promise<ProvidedSetup> {
   // conda chooses other builds on a node with a GPU.
   const hardware = needsGpu(taskNeed(spec)) ? FOR_GPU : '';
@@ -118,7 +120,7 @@ export async function providePinnedSetup(
   const { folder = ownFolder } = pins;
   const path =
     (folder === ownFolder ? ownPath : null) ??
-    (await folders.acquire(folder, async (into) => void (await install(into, folder, pins)), true));
+    (await repeat(() => folders.acquire(folder, async (into) => void (await install(into, folder, pins)), true)));
   return { target, pins, path, versions: (await readInstallation(path)).versions };
 }
 

@@ -12,6 +12,7 @@ import type { RunPlan } from '../../client/run/plan.js';
 import { withoutNotebookRunner } from '../../client/run/program.js';
 import type { InheritedSettings } from '../../client/run/settings.js';
 import { adviceAfterFailure, findVersionedIds } from '../../client/tasks/continue/advice.js';
+import { lacksPackages } from '../../client/tasks/reports/failure.js';
 import { changesText } from '../../client/tasks/submit/submission.js';
 import type { AcceptedSubmission } from '../../client/tasks/submit/submit.js';
 import { flagWords, type TaskFlags } from '../../client/tasks/submit/task-flags.js';
@@ -73,7 +74,7 @@ export async function failureText(
   typed: Typed,
   { plan, accepted, tasks }: Ended,
 ): Promise<string> {
-  const lease = tasks.find(({ state }) => state === 'failed')?.lease;
+  const lease = tasks.find((task) => task.state === 'failed' && !lacksPackages(task))?.lease;
   // The user's files can have changed or gone meanwhile, which must not hide the advice to continue.
   const found = lease ? await diagnose(plan, lease).catch(() => null) : null;
   const changes = found?.changes;

@@ -95,6 +95,8 @@ export function showText(
   facts.push(...onDemandFacts(onDemandLines(spec, lease)));
   if (failureCause(lease) === 'out of memory' && options.hasCluster !== false)
     facts.push(['Fix', `synkti tasks retry ${task.id} --memory SIZE`]);
+  if (failureCause(lease) === 'download failed' && options.hasCluster !== false)
+    facts.push(['Fix', `synkti tasks retry ${task.id}`]);
   if (failureCause(lease) === 'probably out of disk')
     facts.push(['Fix', 'Submit it again with --disk, or a larger one.']);
   // A printed result is in the last lines of the log.

@@ -12,6 +12,7 @@ import { withContinuedObstacles } from '../../client/tasks/continue/newer-work.j
 import { watchingCluster } from '../../client/tasks/deleted-cluster.js';
 import { sampleKept } from '../../client/tasks/download/kept-files.js';
 import { findTasks } from '../../client/tasks/named-tasks.js';
+import { downloadAdvice } from '../../client/tasks/reports/failure.js';
 import { missingModuleAdvice } from '../../client/tasks/reports/missing-module.js';
 import { readNotes, selectWithNotes } from '../../client/tasks/reports/notes.js';
 import type { AcceptedSubmission } from '../../client/tasks/submit/submit.js';
@@ -90,7 +91,7 @@ export async function endNotes(
   const notDone = isMany ? notDoneText({ deleted, tasks: await withContinuedObstacles(accepted, tasks) }) : '';
   // The notes of a single task have come with its log. A failed read of them must not change the exit code.
   const notes = showsLog(session, accepted) ? '' : await firstNotes(accepted.store, tasks).catch(() => '');
-  return notDone + notes;
+  return notDone + notes + downloadAdvice(tasks);
 }
 
 const showsLog = ({ json }: CommandSession, { tasks, arrays }: Submitted): boolean =>

@@ -26,7 +26,7 @@ import {
   unusedFiles,
   unusedFilesAdvice,
 } from './dependencies/sources.js';
-import { localIndexes, planUvConfig } from './dependencies/uv-config.js';
+import { localIndexes, planUvConfig, versionSettingsText } from './dependencies/uv-config.js';
 import { workspaceLock } from './dependencies/uv-lock.js';
 import { planUvRun } from './dependencies/uv-run.js';
 import { installedFiles, readPackage } from './own-package.js';
@@ -286,7 +286,8 @@ function packagesText(chosen: ChosenSource, request: PackageRequest): string {
   const others = unusedFiles(chosen, request.script);
   const name = `${source.name}${others.length > 0 ? ` (not ${several(others, 8)})` : ''}`;
   if (Object.keys(source.steps).length === 0) return `none in ${name}${added}`;
-  return `from ${name}${added}${source.namesOurWheel ? ', without synkti and the CDK' : ''}`;
+  const without = source.namesOurWheel ? ', without synkti and the CDK' : '';
+  return `from ${name}${added}${without}${versionSettingsText(chosen.folder, source)}`;
 }
 
 /**

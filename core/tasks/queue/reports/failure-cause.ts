@@ -2,6 +2,9 @@
 
 import type { Lease } from '../task.js';
 
+/** This ends the line of a setup that has given up on its pinned packages. */
+export const DOWNLOAD_FAILED = 'because it could not download the packages that the task has been using';
+
 /**
  * These patterns must match the lines of core/tasks/worker/running/{ending,next-lease}.ts,
  * agent/tasks/program/{out-of-memory,container}.ts, and agent/tasks/execution/{full-disk,execution-inputs}.ts.
@@ -17,6 +20,7 @@ const CAUSES: readonly (readonly [line: RegExp, name: string])[] = [
     'out of disk',
   ],
   [/ of the data .* was changed, but data is read-only /, 'changed its data'],
+  [new RegExp(`the setup .*, ${DOWNLOAD_FAILED}$`), 'download failed'],
   [/^The task was ended by the signal (SIG\w+)\.$/, '$1'],
   [/^Exit code \d+ usually means that the signal (SIG\w+) ended the task\.$/, 'probably $1'],
   // This line is the program's own, which may have freed the space again before the agent looked.

@@ -228,3 +228,13 @@ it.each([
   expect(changes).toEqual(expected);
   if (changes !== null) expect((await planned(project, { ...wanted, ...changes })).notes).toBe('');
 });
+
+it("names the settings of uv that change a list's versions", async () => {
+  const uv = '[tool.uv]\noverride-dependencies = ["six==1.14.0"]\nconstraint-dependencies = ["idna<3"]';
+  const pyproject = `${PYPROJECT}dependencies = ["six"]\n${uv}`;
+  expect((await planned({ 'requirements.txt': 'six==1.17.0', 'pyproject.toml': pyproject })).text).toContain(
+    '; pyproject.toml also applies override-dependencies (six==1.14.0), constraint-dependencies (idna<3)',
+  );
+  expect((await planned({ 'pyproject.toml': pyproject })).text).toBe('from pyproject.toml');
+  expect((await planned({ 'requirements.txt': 'six', 'pyproject.toml': PYPROJECT })).text).not.toContain('applies');
+});

@@ -6,24 +6,30 @@ import { execFile } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { tmpdir } from 'node:os';
+import { machine, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { INDEX_UNREACHABLE } from '../../../../agent/tasks/inputs/workdir.js';
 import { zip } from '../../../../aws/zip.js';
 import type { PackageRequest } from '../../../../tools/client/run/packages.js';
 import { Project } from '../../../../tools/client/run/project.js';
 import { PYTHON } from '../../../programs.js';
 import { environmentWith, type Files, folderWith, planned } from './planned.js';
 
-const VERSIONS: Readonly<Record<string, readonly number[]>> = { public: [1, 2, 3], private: [1, 2], closed: [1] };
+const VERSIONS: Readonly<Record<string, readonly (number | string)[]>> = {
+  public: [1, 2, 3],
+  private: [1, 2],
+  closed: [1],
+  builds: ['1+cu130'],
+};
 
-function wheel(index: string, version: string): Buffer {
+function wheel(index: string, version: string, name = 'acme'): Buffer {
   const files = {
-    'acme.py': `print("${index} ${version}")`,
-    [`acme-${version}.dist-info/METADATA`]: `Metadata-Version: 2.1\nName: acme\nVersion: ${version}\n`,
-    [`acme-${version}.dist-info/WHEEL`]: 'Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n',
-    [`acme-${version}.dist-info/RECORD`]: '',
+    [`${name}.py`]: `print("${index} ${version}")`,
+    [`${name}-${version}.dist-info/METADATA`]: `Metadata-Version: 2.1\nName: ${name}\nVersion: ${version}\n`,
+    [`${name}-${version}.dist-info/WHEEL`]: 'Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n',
+    [`${name}-${version}.dist-info/RECORD`]: '',
   };
   return zip(Object.entries(files).map(([path, text]) => ({ path, bytes: Buffer.from(text) })));
 }
@@ -32,10 +38,13 @@ const server = createServer(({ url = '', headers }, response) => {
   const [, index = '', name, file = ''] = url.split('/');
   if (index === 'closed' && headers.authorization !== `Basic ${btoa('me:secret')}`)
     return void response.writeHead(401).end();
-  if (name !== 'acme') return void response.writeHead(404).end();
-  if (file !== '') return void response.end(wheel(index, file.split('-')[1] ?? ''));
-  const links = VERSIONS[index]?.map((one) => `<a href="acme-${one}-py3-none-any.whl">acme</a>`);
-  response.writeHead(200, { 'content-type': 'text/html' }).end(links?.join('\n'));
+  if (/^\d+$/.test(index)) return void response.writeHead(Number(index)).end();
+  // Like a bucket, this index answers 403 for each name that it lacks.
+  if (index === 's3' && name !== 'own') return void response.writeHead(403).end();
+  if (index !== 's3' && name !== 'acme' && name !== 'other') return void response.writeHead(404).end();
+  if (file !== '') return void response.end(wheel(index, decodeURIComponent(file.split('-')[1] ?? ''), name));
+  const links = (VERSIONS[index] ?? [1]).map((one) => `<a href="${name}-${one}-py3-none-any.whl">${name}</a>`);
+  response.writeHead(200, { 'content-type': 'text/html' }).end(links.join('\n'));
 });
 const LOGIN = { UV_INDEX_OWN_USERNAME: 'me', UV_INDEX_OWN_PASSWORD: 'secret' };
 let [tools, origin] = ['', ''];
@@ -146,6 +155,39 @@ describe('the real uv', { tags: ['python'], skip: PYTHON === null }, () => {
     // The index that refuses the node may well have this version.
     await expect(ask('repeat', '0.5', '')).rejects.toThrow('The installation failed');
     await expect(ask('check', '2')).rejects.toThrow('acme would change');
+  });
+
+  /** Installs the list on a node that has these pins. */
+  function repeated(list: string, pip: Record<string, string>): Promise<string> {
+    const request = { action: 'repeat', pins: JSON.stringify({ machine: machine(), steps: { pip } }) };
+    const SYNKTI_PINS = folderWith({ 'request.json': JSON.stringify(request) });
+    return installed(folderWith(withOrigin({ 'requirements.txt': list })), {}, '.', {
+      SYNKTI_PINS,
+      UV_HTTP_RETRIES: '0',
+    });
+  }
+
+  it('keeps the release if no index lists its build', async () => {
+    expect(await repeated('acme', { acme: '2+cu128' })).toBe('public 2');
+    expect(await repeated('--extra-index-url @/builds\nacme', { acme: '1+cu128' })).toBe('builds 1+cu130');
+  });
+
+  it('tells an index on S3 from one that refuses the node', async () => {
+    const pins = { other: '1', acme: '0.5', own: '1' };
+    expect(await repeated('--extra-index-url @/s3\nother\nacme\nown==1', pins)).toBe('public 3');
+    const refused = repeated('--extra-index-url @/403\nother\nacme', { other: '1', acme: '0.5' });
+    await expect(refused).rejects.toThrow('The node was denied access');
+  });
+
+  it.each([
+    ['--extra-index-url @/503\nacme', true],
+    ['--extra-index-url @/429\nacme', true],
+    ['acme\nother @ git+@/502/other.git', true],
+    ['acme\nmissing', false],
+  ])('tells the node whether %j has failed to download', async (list, isDownload) => {
+    const said = await repeated(list, { acme: '2' }).catch((error) => error.stderr);
+    expect(said).toContain('The installation failed');
+    expect(INDEX_UNREACHABLE.test(said)).toBe(isDownload);
   });
 
   it.each([INDEX, SOURCE])('takes an active environment and --with from %s', async (uv) => {

@@ -5,6 +5,8 @@
  */
 import { posix } from 'node:path';
 import { stringify } from 'smol-toml';
+import { several } from '../../../../core/text/format.js';
+import { printable } from '../../../../core/text/printable.js';
 import { indexPlaces, indexSettings, isUrl } from '../../local/uv-settings.js';
 import type { Project } from '../project.js';
 import { listAt, parseToml, type Table, tableAt, textsAt, valueAt } from '../tables.js';
@@ -54,6 +56,28 @@ export const requiredUv = (project: Project): string =>
   (
     uvConfigsFrom(foldersUpToRoot(project)[0]).flatMap(({ table }) => textsAt(table, 'required-version'))[0] ?? ''
   ).replace(/^(?=\d)/, '==');
+
+const hasSettings = (table: Table): boolean => Object.values(table).some((one) => one !== undefined);
+
+/** The settings of uv that can give a list of requirements other versions than it asks for. */
+const VERSION_KEYS = [
+  ...['override-dependencies', 'constraint-dependencies', 'exclude-dependencies', 'dependency-metadata'],
+  ...['exclude-newer', 'exclude-newer-package', 'resolution', 'prerelease'],
+];
+
+/** Names those settings for the plan, if they are in another file than the list. Returns an empty text if there are none. */
+export function versionSettingsText(folder: ProjectFolder, source: PackageSource): string {
+  const { pip = [] } = source.steps;
+  if (pip.length === 0 || pip.includes('--no-sources') || source.script !== undefined) return '';
+  const nearest = uvConfigsFrom(folder).find(({ table }) => hasSettings(table));
+  if (nearest === undefined || source.name === posix.basename(nearest.file) || source.name === nearest.file) return '';
+  const settings = VERSION_KEYS.flatMap((key) => {
+    const value = nearest.table[key] ?? valueAt(nearest.table, `pip.${key}`) ?? [];
+    const texts = [value].flat().filter((one) => typeof one === 'string');
+    return [value].flat().length === 0 ? [] : `${key}${texts.length === 0 ? '' : ` (${several(texts, 8)})`}`;
+  });
+  return settings.length === 0 ? '' : printable(`; ${nearest.file} also applies ${settings.join(', ')}`);
+}
 
 /** True if the settings have an index from which any package can come. */
 const hasGeneralIndex = (table: Table): boolean =>
@@ -137,9 +161,7 @@ export function planUvConfig(
     return { ...config, ...first, pip: [...indexFlags, ...pip] };
   }
   const plain = [...pip, ...(listedProject === undefined ? [] : ['-r', listedProject])];
-  const nearest = configs.find(
-    ({ table, file }) => file === script?.file || Object.values(table).some((one) => one !== undefined),
-  );
+  const nearest = configs.find(({ table, file }) => file === script?.file || hasSettings(table));
   const others = Object.entries(nearest?.table ?? {}).filter(
     ([key]) => !PROJECT_ONLY_KEY.test(key) && key !== 'index' && !(key in (nearest?.indexes ?? {})),
   );

@@ -24,7 +24,7 @@ from typing import Any
 sys.dont_write_bytecode = True
 sys.path.insert(0, os.path.dirname(__file__))
 from bootstrap import NO_VENV, Bootstrap, install_tools  # noqa: E402
-from pins import InstallError, Pins  # noqa: E402
+from pins import DOWNLOAD_FAILED, UNREACHABLE, InstallError, Pins  # noqa: E402
 
 # The client fills this in with the `UvConfig` of tools/client/run/dependencies/uv-config.ts. It is not in steps.json, because
 # that file is compared with those of earlier tasks, and settings that a project has always had do not make it other work.
@@ -56,13 +56,11 @@ CAUSES = {
         "The node is missing Git, a compiler, or Python's headers. Repeat your up command, or set systemPackages in"
         " Workload.tasks. With --local, install them on this machine."
     ),
+    DOWNLOAD_FAILED: UNREACHABLE,  # A node recognizes this text, and tries again: see agent/tasks/inputs/workdir.ts.
     r"Git operation failed|401 Unauthorized|403 Forbidden": (
         "The node was denied access to a package, and does not have your logins. For a private index, store the current"
         " password as a secret, and pass that to the --secret flag of up (see docs/up.md). Otherwise, put the wheel into"
         " the project, and list that path."
-    ),
-    r"dns error|error sending request|invalid peer certificate|NewConnectionError|CERTIFICATE_VERIFY": (
-        "The node cannot reach the package index. Check its route to the internet, and the settings of pip."
     ),
     r"Couldn't parse requirement|Unsupported URL prefix|Unexpected '": (
         "uv cannot read a requirement. If pip can, add: --setup 'pip install -r requirements.txt'"
@@ -323,6 +321,8 @@ def install(steps: dict[str, Any], prefix: Path, scratch: Path, pins: Pins) -> N
         try:
             asyncio.run(install_conda(steps["conda"], prefix, pins))
         except Exception as error:
+            if re.search(DOWNLOAD_FAILED, str(error)):
+                sys.exit(f"Cannot install the packages of conda: {str(error).strip()}\nThe installation failed. {UNREACHABLE}")
             sys.exit(f"Cannot install the packages of conda: {str(error).strip()}\n{steps['wayOut']}")
     if (prefix / "conda-meta").is_dir():
         os.environ["CONDA_PREFIX"] = os.environ.pop("VIRTUAL_ENV")
@@ -366,8 +366,8 @@ def install(steps: dict[str, Any], prefix: Path, scratch: Path, pins: Pins) -> N
     elif "pip" in steps:
         try:
             pins.pip("pip", [*by_name, *steps["pip"]], written)
-        except InstallError:
-            if "retry" not in steps:
+        except InstallError as error:
+            if "retry" not in steps or (pins.has("pip") and re.search(DOWNLOAD_FAILED, error.args[1])):
                 raise
             print("Note: trying again with only the indexes of the project's settings for uv.", flush=True)
             pins.pip("retry", [*by_name, *steps["retry"]], written)

@@ -27,6 +27,14 @@ FROM_URL = "url"
 LOGIN = r"(?<=://)(?!git@)[^/\s\"']*@"
 # An index that refuses the node also seems to lack the version. Such a problem passes, so it must not drop a pin.
 UNREACHED = r"authentication credentials|401 Unauthorized|403 Forbidden|error sending request|dns error|timed out"
+# uv, Git, and rattler report a failed download like this. pip installs only our tools, and calls any failing index empty.
+DOWNLOAD_FAILED = (
+    r"dns error|error sending request|invalid peer certificate|error decoding response body|network timeout|operation timed out"
+    r"|HTTP status (server error|client error \((408|429))|returned error: (5\d\d|408|429)|Could not resolve host|early EOF"
+    r"|Failed to connect to|Connection (refused|reset|timed out)|Empty reply from server|NewConnectionError|CERTIFICATE_VERIFY"
+    r"|Read timed out|Max retries exceeded|HTTP error (5\d\d|408|429)|IncompleteRead|incomplete-download|from versions: none"
+)
+UNREACHABLE = "The node cannot reach the package index. Check its route to the internet, and the settings of pip."
 LOST_COMMIT = r"not our ref|unadvertised object|unknown revision|bad object|failed to find|find remote ref|conflicting URLs"
 
 
@@ -71,7 +79,7 @@ def with_login(url: str, written: str) -> str:
 
 def lost_pins(pins: dict[str, str], said: str) -> list[str]:
     """Returns the packages whose pins have made an installation fail."""
-    if re.search(UNREACHED, said):
+    if re.search(f"{UNREACHED}|{DOWNLOAD_FAILED}", said):
         return []
     if "No solution found" not in said:
         commits = [name for name, pin in pins.items() if is_git(pin)] if re.search(LOST_COMMIT, said) else []
@@ -82,12 +90,21 @@ def lost_pins(pins: dict[str, str], said: str) -> list[str]:
     return missing or [name for name, pin in named.items() if re.search(pin, said)]
 
 
-def index_refusal(command: Command) -> str | None:
-    """Returns uv's error if an index refuses the node. uv keeps quiet about that unless it takes the first index."""
+def resolve_strictly(command: Command) -> str:
+    """Returns what uv says in a dry run. It keeps quiet about an index that refuses the node, unless it takes the first index."""
     strict = [re.sub(r"unsafe-(best|first)-match$", "first-index", str(word)) for word in command]
     variables = {**os.environ, "UV_INDEX_STRATEGY": "first-index"}
     said = subprocess.run([*strict, "--dry-run"], env=variables, capture_output=True, text=True, check=False).stderr
-    return said if re.search(UNREACHED, " ".join(said.split())) else None
+    return " ".join(said.split())
+
+
+def loosened(pins: dict[str, str], lost: list[str]) -> dict[str, str]:
+    """Returns the pins for the next try. A build can add a local version such as +cu128, which no index then lists."""
+    if local := [name for name in lost if "+" in pins[name] and not is_git(pins[name])]:
+        print("Trying again with any build of the earlier version of", ", ".join(local), flush=True)
+        return {name: pin.partition("+")[0] if name in local else pin for name, pin in pins.items()}
+    print("Trying again without the earlier version of", ", ".join(lost), flush=True)
+    return {name: pin for name, pin in pins.items() if name not in lost}
 
 
 class Pins:
@@ -137,19 +154,39 @@ class Pins:
                 lost = lost_pins(pins, error.args[1])
                 if not lost:
                     raise
-                if refusal := index_refusal([*command, *self._flags(pins, written)]):
+                if refusal := self._refusal(command, pins, written):
                     print(refusal, file=sys.stderr, flush=True)
                     raise InstallError(error.args[0], refusal) from error
                 # The cache may only lack a release that another node has seen.
                 if refresh:
-                    print("Trying again without the earlier version of", ", ".join(lost), flush=True)
-                    pins = {name: pin for name, pin in pins.items() if name not in lost}
+                    pins = loosened(pins, lost)
                 else:
                     print("Trying again with a fresh list of the index's releases", flush=True)
                 refresh = ["--refresh"]
         self._complete(command, pins, written)
         self.steps[step] = {name: pin for name, pin in installed_in(self.prefix).items() if before.get(name) != pin}
         return None
+
+    def _refusal(self, command: Command, pins: dict[str, str], written: str) -> str | None:
+        """Returns uv's error if an index refuses the node, and may therefore have the lost versions after all.
+
+        An index on S3 also answers 403 for each name that it lacks. It accepts the node if it lists any of the packages. uv's
+        own hint about that appears only by chance, but uv always names the index of a package that lacks the wanted version.
+        """
+        said = resolve_strictly([*command, *self._flags(pins, written)])
+        if not re.search(f"{UNREACHED}|{DOWNLOAD_FAILED}", said):
+            return None
+        forbidding = re.search(r"An index \((\S+)\) returned a 403", said)
+        if forbidding is None:
+            return said
+        others, impossible = self.scratch / "other-pins.txt", self.scratch / "impossible-pin.txt"
+        for name in pins:
+            others.write_text("\n".join(pins.keys() - {name}))
+            impossible.write_text(f"{name}==0.0.0.0.0.1")
+            probe = [*command, "--refresh", "--no-deps", "--excludes", others, "--overrides", impossible, name]
+            if f"was found on {forbidding[1]}," in resolve_strictly(probe):
+                return None
+        return said
 
     def _flags(self, pins: dict[str, str], written: str) -> list[str]:
         """Writes the pins into files, and returns the flags that pass them to uv.

@@ -7,6 +7,7 @@ import { resumePoint } from '../../../../core/tasks/queue/leases.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { several, wrap } from '../../../../core/text/format.js';
 import type { TaskQueue } from '../named-tasks.js';
+import { lacksPackages } from '../reports/failure.js';
 import type { Submission } from '../submit/submission.js';
 
 const IDS_PER_READING = 10;
@@ -59,13 +60,14 @@ export async function adviceForLines(
 
 /**
  * True if a task has failed or was canceled, and has a checkpoint, a source, or finished members that `--continue`
- * would keep.
+ * would keep. A failed download has other advice.
  */
 function hasWorkToKeep(task: TaskSpec, views: readonly TaskView[]): boolean {
   const hasSource = (task.continues?.sources.length ?? 0) > 0;
   // An image of `suspend` holds the old program in its memory, so it is of no use to a fix.
   const hasCheckpoint = task.suspend !== true && views.some(({ lease }) => resumePoint(lease, task) !== null);
-  return views.some(isUnfinished) && (hasSource || hasCheckpoint || views.some(({ state }) => state === 'done'));
+  const needsFix = views.some((view) => isUnfinished(view) && !lacksPackages(view));
+  return needsFix && (hasSource || hasCheckpoint || views.some(({ state }) => state === 'done'));
 }
 
 /** Returns how to continue a submission that has failed, or an empty text if no work could be kept. */
