@@ -22,7 +22,8 @@ const MAX_CONSOLES = 3;
 /** The wait for late output, and the pause between two reads, in polls of the spec. On AWS, they are 2 minutes and 15 s. */
 const WAIT_IN_SPEC_POLLS = 2;
 const PAUSE_IN_SPEC_POLLS = 0.25;
-const MAX_REPORT_LENGTH = 500;
+/** This is enough for a denial by IAM, and leaves room for the command in the response to CloudFormation. */
+const MAX_REPORT_LENGTH = 700;
 
 /** With any other reason, EC2 has ended the instance, usually before it could print anything. */
 export const isShutdown = (endReason: string): boolean => /^Client\.(Instance|User)InitiatedShutdown$/.test(endReason);
