@@ -3,12 +3,21 @@ import { join } from 'node:path';
 import { targetOf } from '../answers.js';
 import type { Session } from '../report/session.js';
 import { readAgentEvents } from '../tasks/own/agent-events.js';
-import { isEmpty } from '../tasks/own/executions.js';
+import { isEmpty, MIN_WORK_MS } from '../tasks/own/executions.js';
 import { type AgentEvent, executionKey } from '../tasks/own/facts.js';
 import type { TaskRun } from '../tasks/task-run.js';
 import { type EarlyFiles, readEarlyFiles } from './early-files.js';
-import { CLOSE_SHARE, type Fault, isDue, type Moment, type Running, remainingTargets, type Target } from './moments.js';
-import { type Course, positionMs, type Reaction } from './trace.js';
+import {
+  CLOSE_SHARE,
+  type Fault,
+  isDue,
+  type Moment,
+  type Running,
+  remainingTargets,
+  type Target,
+  withEarlyFault,
+} from './moments.js';
+import { type Course, hasSavedOnce, positionMs, type Reaction } from './trace.js';
 import type { TraceWatch } from './trace-watch.js';
 
 interface Seen extends Running {
@@ -40,6 +49,8 @@ export class FaultPlayer {
   readonly #fault: Fault;
   readonly #guide: Guide | null;
   #targets: readonly Target[];
+  /** The target of a notice just after its first save, until that is played. */
+  #earlyTarget: Target | null = null;
   readonly #hit: Target[] = [];
   /** When each fault began, by the ID of its node. */
   readonly #faultMs = new Map<string, number>();
@@ -57,34 +68,43 @@ export class FaultPlayer {
     this.#tasks = tasks;
     this.#fault = fault;
     this.#targets = targets;
+    // A notice costs less time than a crash, and does not have to wait for an upload.
+    const [target] = targets;
+    if (fault !== 'notice' || guide === null || target === undefined || tasks.ownSpecs[0]?.checkpoint == null) return;
+    this.#earlyTarget = withEarlyFault(target, guide.course.savesMs);
+    if (this.#earlyTarget !== null) this.#targets = this.#earlyTarget.momentsMs.length > 0 ? [this.#earlyTarget] : [];
   }
 
   /** Plays at most one fault. */
   poll(): void {
-    const isLate = this.#targets.length === 0;
-    const seen = isLate ? this.#dueLate() : this.#running(this.#targets);
+    const isEarly = this.#earlyTarget !== null;
+    const isLate = !isEarly && this.#targets.length === 0;
+    const seen = isEarly ? this.#dueEarly() : isLate ? this.#dueLate() : this.#running(this.#targets);
+    const isExtra = isEarly || isLate;
     const view = this.#session.look();
     for (const {
       instanceId,
       fencingToken,
       target: { noticeMs },
-    } of seen.filter((one) => isLate || isDue(one.target, one))) {
+    } of seen.filter((one) => isExtra || isDue(one.target, one))) {
       const slot = view?.nodes.find(({ node }) => node.instanceId === instanceId)?.node.slotLaunch?.slot;
       // An action names a slot, which can have a second node for a moment. The fault waits, or it would hit that node.
       if (slot === undefined || targetOf(view, slot)?.node.instanceId !== instanceId) continue;
       const hit = seen.filter(
-        (one) => one.instanceId === instanceId && (isLate || isDue(one.target, one, CLOSE_SHARE)),
+        (one) => one.instanceId === instanceId && (isExtra || isDue(one.target, one, CLOSE_SHARE)),
       );
       const targets = hit.map(({ target }) => target);
-      this.#targets = remainingTargets(this.#targets, targets, this.#hit);
+      this.#earlyTarget = null;
+      if (!isEarly) this.#targets = remainingTargets(this.#targets, targets, this.#hit);
       this.#hit.push(...targets);
       for (const { execution } of hit) this.aimedAt.add(execution);
       if (this.#guide !== null) {
         const { course, watch } = this.#guide;
-        this.moments.push({ fencingToken, share: positionMs(course, watch.trace) / course.endMs, isLate });
+        this.moments.push({ fencingToken, share: positionMs(course, watch.trace) / course.endMs, isLate, isEarly });
         watch.onFault();
       }
-      this.#readOutputs(instanceId);
+      // The program has written too little to show which files it loses.
+      if (!isEarly || this.#targets.length === 0) this.#readOutputs(instanceId);
       this.#faultMs.set(instanceId, Date.now());
       if (this.#fault === 'notice') this.longestNoticeMs = Math.max(this.longestNoticeMs ?? 0, noticeMs);
       const slots = [slot];
@@ -103,6 +123,15 @@ export class FaultPlayer {
       const root = join(this.#session.cloud.runDir, instanceId, 'state/tasks', executionKey(key, lease.fencingToken));
       this.early.set(key, readEarlyFiles(join(root, 'work', output)));
     }
+  }
+
+  /** Returns the task if it has saved. A watch that has missed that must not hold up the other faults. */
+  #dueEarly(): Seen[] {
+    const [guide, target] = [this.#guide, this.#earlyTarget];
+    if (guide === null || target === null) return [];
+    const { course, watch } = guide;
+    const isMissed = positionMs(course, watch.trace) > (course.savesMs[1] ?? 0) + MIN_WORK_MS;
+    return hasSavedOnce(course, watch.trace) || isMissed ? this.#running([target]) : [];
   }
 
   /** Returns the task if it has reached its late moment. A task that has saved nothing would only start over once more. */

@@ -16,6 +16,8 @@ export interface Moment {
   readonly share: number;
   /** True for the additional fault near the end: see trace.ts. */
   readonly isLate: boolean;
+  /** True for the additional fault just after the first save. */
+  readonly isEarly?: boolean;
 }
 
 /** Returns the moments whose fault has stopped the program. It can end just before a late one. */
@@ -121,6 +123,17 @@ export function shorterIntervals(tasks: readonly OwnTask[]): ReadonlyMap<string,
     if (intervalMs < (intervals.get(line.id) ?? checkpoint.intervalMs)) intervals.set(line.id, intervalMs);
   }
   return intervals;
+}
+
+/**
+ * Makes room for a fault just after the first save, which tests a resume in the program's first phase, such as a warm-up.
+ * Returns null if the first moment is that early anyway. A moment that would follow too closely is left to the crash.
+ */
+export function withEarlyFault(target: Target, savesMs: readonly number[]): Target | null {
+  const [[firstSaveMs, nextSaveMs], [momentMs, ...laterMs]] = [savesMs, target.momentsMs];
+  if (firstSaveMs === undefined || nextSaveMs === undefined || momentMs === undefined) return null;
+  if (firstSaveMs >= momentMs) return null;
+  return momentMs - firstSaveMs < NOTICE_DELAY_MS + MIN_WORK_MS ? { ...target, momentsMs: laterMs } : target;
 }
 
 /** The state of a target whose program runs. */

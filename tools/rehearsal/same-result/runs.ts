@@ -5,7 +5,8 @@
  *
  * All others are compared with the plain run (plain-task.ts). Without checkpoints, the undisturbed run is plain itself.
  *
- * The task of a command gets one more fault near its end, where a resumed program has the most to spoil (trace.ts).
+ * The task of a command gets one more fault just after its first save, and one near its end, where a resumed program has the
+ * most to spoil (trace.ts).
  *
  * The runs follow each other, because a user's program may need a port, a GPU, or most of the memory for itself.
  */
@@ -185,7 +186,8 @@ class Runs {
     const hasHitLastStep = moments.some(({ isLate }) => isLate) && endsWithStep(course, trace);
     const lastStep = lastStepMs(course);
     // A program that saves only at its start has no late step.
-    const missesStep = !hasHitLastStep && lastStep > (moments[0]?.share ?? 0) * course.endMs;
+    const missesStep =
+      !hasHitLastStep && lastStep > (moments.find(({ isEarly }) => !isEarly)?.share ?? 0) * course.endMs;
     const lateMs = missesStep ? lastStep : finalPhaseMs(course);
     return { course, watch, lateMs: () => (startsOver ? null : lateMs) };
   }

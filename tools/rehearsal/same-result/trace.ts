@@ -128,6 +128,9 @@ export interface Reaction {
 
 const AT_ONCE: Reaction = { finishesStep: false, delayMs: 0 };
 
+export const hasSavedOnce = (course: Course, trace: Trace): boolean =>
+  savesAmong(trace[0]?.sightings ?? [], course.sightings).length > 0;
+
 /** Returns false if the last execution had no step left, because its fault came after the last save. */
 export const endsWithStep = (course: Course, trace: Trace): boolean =>
   course.savesMs.length === 0 || savesAmong(trace.at(-1)?.sightings ?? [], course.sightings).length > 0;

@@ -5,6 +5,7 @@ import {
   shorterIntervals,
   type Target,
   targetsOf,
+  withEarlyFault,
 } from '../../../../tools/rehearsal/same-result/moments.js';
 import { ownTaskFindings } from '../../../../tools/rehearsal/tasks/own/checks.js';
 import { factsWith } from '../tasks/own-facts.js';
@@ -90,4 +91,14 @@ describe('the moments of the faults', () => {
       ownTaskFindings({ ...facts, aimedAt: new Set(aimedAt) })['tasks-resume']?.because ?? [];
     expect([blamed('other.1.1').length, blamed('one.1.1').length]).toEqual([0, 1]);
   });
+});
+
+it.each([
+  ['is added', [400, 800], [8_800]],
+  ['takes the place of a moment that would follow at once', [6_000, 12_000], []],
+  ['is left out if the first save comes after the first moment', [9_000, 18_000], undefined],
+  ['is left out if the program saves only once', [400], undefined],
+])('the notice after the first save %s', (_, savesMs, momentsMs) => {
+  const [target] = targetsOf([undisturbed(20_000)], 'notice', NOTICE);
+  expect(withEarlyFault(target as Target, savesMs)?.momentsMs).toEqual(momentsMs);
 });
