@@ -86,6 +86,10 @@ export const ATTEMPT_EXTRAS = {
   filesAtRisk: optional(readFilesAtRisk),
   /** Why the task needed its On-Demand node. This is absent on Spot, and if the task only used such a node's free room. */
   onDemandReason: optional((field) => field.word<OnDemandReason>()),
+  /** The time before the program ran, which grows until then. This is absent if it is under a second: see worked.ts. */
+  setupMs: optional((field) => field.integer(0, Number.MAX_SAFE_INTEGER)),
+  /** How long the program was paused for outages of S3. This is absent if it was not, or if the node is older than 0.10. */
+  pausedMs: optional((field) => field.integer(0, Number.MAX_SAFE_INTEGER)),
 } satisfies Readers;
 
 export interface AttemptExtras extends ReadBy<typeof ATTEMPT_EXTRAS> {

@@ -84,12 +84,15 @@ export function workDoneMs(task: OwnedTask, atMs: MonoMs): number {
   const { startedMs } = task;
   if (startedMs === null) return restoredMs;
   const untilMs = task.exit === null ? atMs : Math.min(atMs, task.exit.atMs);
-  const pausedMs = task.pauses.reduce(
-    (sum, pause) => sum + Math.max(0, Math.min(pause.untilMs, untilMs) - Math.max(pause.fromMs, startedMs)),
+  return restoredMs + Math.max(0, untilMs - startedMs - pausedTimeMs(task, untilMs));
+}
+
+/** Returns for how long the program has been paused between its start and this time. */
+export const pausedTimeMs = ({ pauses, startedMs }: OwnedTask, untilMs: number): number =>
+  pauses.reduce(
+    (sum, pause) => sum + Math.max(0, Math.min(pause.untilMs, untilMs) - Math.max(pause.fromMs, startedMs ?? NEVER)),
     0,
   );
-  return restoredMs + Math.max(0, untilMs - startedMs - pausedMs);
-}
 
 /**
  * Estimates the remaining computing time from the progress that the task reports, or else from the duration that its

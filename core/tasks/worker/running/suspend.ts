@@ -2,7 +2,9 @@
  * What the worker does differently for a task with `suspend`. The checkpoints of such a task are images of its processes
  * and files, which the host writes when the worker saves or stops the task. Uploads, leases, and handoffs stay the same.
  */
+
 import { MINUTE_MS } from '../../../units.js';
+import { keptWorkMs } from '../../queue/reports/worked.js';
 import type { Attempt, CheckpointRef, Lease, TaskSpec } from '../../queue/task.js';
 import type { WorkerState } from '../state.js';
 import type { OwnedTask, ProgramExit } from './task-state.js';
@@ -53,9 +55,9 @@ export function withAbandonedWork(attempts: readonly Attempt[], task: OwnedTask 
   if (image == null || own === undefined || own.restartReason !== undefined) return attempts;
   let lostMs = Math.max(0, Math.round(image.doneMs - (task?.restoredFrom?.doneMs ?? 0)));
   const charge = (attempt: Attempt): Attempt => {
-    const { fencingToken, startedMs, endedMs, redoneMs } = attempt;
+    const { fencingToken, endedMs, redoneMs } = attempt;
     if (endedMs === null || fencingToken > image.fencingToken) return attempt;
-    const addedMs = Math.min(lostMs, Math.max(0, endedMs - startedMs - redoneMs));
+    const addedMs = Math.min(lostMs, keptWorkMs(attempt, endedMs));
     lostMs -= addedMs;
     return { ...attempt, redoneMs: redoneMs + addedMs };
   };

@@ -23,19 +23,28 @@ const nameOf = (spec: TaskSpec): string => parentArrayId(spec) ?? spec.id;
 /** Returns the lease as it is to be stored, and adds what it must not contain to a report. */
 export function moveExtrasToReport(state: WorkerState, spec: TaskSpec, next: Lease): Lease {
   if (!needsUsageReport(spec)) return next;
+  const { options } = state;
   const { lease, executions } = splitExtras(next);
   for (const execution of executions) {
     const key = executionKey(execution);
     const report = reportFor(state, nameOf(spec), key);
     const known = report.executions.get(key);
     report.executions.set(key, { ...known, ...execution });
-    if (hasNews(execution, known)) report.dueMs = earliest(report.dueMs, dueMs(state, spec, lease, report));
+    // The lateness of a task depends on how long its setup has taken so far.
+    const isSettingUp =
+      spec.deadline !== null && (execution.setupMs ?? 0) > (known?.setupMs ?? 0) + options.workload.leaseMs / 10;
+    if (hasNews(execution, known) || isSettingUp)
+      report.dueMs = earliest(report.dueMs, dueMs(state, spec, lease, report));
   }
   return lease;
 }
 
 /** The times of checkpoints are not worth a request, so they wait for the next change of the usage. */
-const hasNews = ({ usage, saveProblem, signaled }: ReportedExecution, known: ReportedExecution | undefined): boolean =>
+const hasNews = (
+  { usage, saveProblem, signaled, pausedMs }: ReportedExecution,
+  known: ReportedExecution | undefined,
+): boolean =>
+  (pausedMs !== undefined && pausedMs !== known?.pausedMs) ||
   (usage !== undefined && JSON.stringify(usage) !== JSON.stringify(known?.usage)) ||
   (signaled !== undefined && signaled !== known?.signaled) ||
   (saveProblem !== undefined && saveProblem !== known?.saveProblem);

@@ -1,5 +1,7 @@
 /** Converts the executions in a task's lease into its timeline. It shows only what the nodes have recorded. */
+
 import { isFinal, OVERDUE_TEXT, type TaskView } from '../../../../aws/tasks/view.js';
+import { workedMs } from '../../../../core/tasks/queue/reports/worked.js';
 import { type Attempt, type Lease, MAX_ATTEMPTS } from '../../../../core/tasks/queue/task.js';
 import { countText, secondsText, showPercent, showSpan, timeText } from '../../../../core/text/format.js';
 import { printable } from '../../../../core/text/printable.js';
@@ -64,7 +66,7 @@ export function timelineOf(task: TaskView, nowMs: number): TimelineCard | null {
   const executions = lease.attempts.map((attempt) => executionCard(attempt, task, zeroMs, nowMs));
   const lengthMs = Math.max(SECOND_MS, ...executions.map(({ endMs }) => endMs));
   return {
-    summary: summaryOf(task, executions),
+    summary: summaryOf(task, executions, nowMs),
     lengthMs,
     ticks: ticksOf(lengthMs),
     executions,
@@ -81,7 +83,8 @@ function executionCard(attempt: Attempt, task: TaskView, zeroMs: number, nowMs: 
   const [end, verb] = isRunning ? (['running', 'Running'] as const) : endOf(attempt, task);
   const length = isRunning ? ` for ${spanText(lengthMs)}` : ` after ${spanText(lengthMs)}`;
   const code = end === 'failed' && exitCode !== null ? `, exit code ${exitCode}` : '';
-  const lostMs = lostWorkMs(attempt, task.lease, lengthMs);
+  const workMs = workedMs(attempt, startedMs + lengthMs);
+  const lostMs = lostWorkMs(attempt, task.lease, lengthMs, workMs);
   const lost = lostMs > 0 ? [`${spanText(lostMs)} lost`] : [];
   return {
     number: fencingToken,
@@ -99,13 +102,18 @@ function executionCard(attempt: Attempt, task: TaskView, zeroMs: number, nowMs: 
 }
 
 /**
- * After a node has failed, the next holder estimates the lost work, and includes the time that the program needed to
- * start. The last checkpoint gives a better limit, unless an execution has given up an image.
+ * After a node has failed, the next holder estimates the lost work. If the lease did not tell it about the setup and the
+ * pauses, it has included them. The last checkpoint gives a better limit, unless an execution has given up an image.
  */
-function lostWorkMs({ end, startedMs, redoneMs, checkpoints }: Attempt, lease: Lease | null, lengthMs: number): number {
+function lostWorkMs(
+  { end, startedMs, redoneMs, checkpoints }: Attempt,
+  lease: Lease | null,
+  lengthMs: number,
+  workMs: number,
+): number {
   const hasRestarted = lease?.attempts.some(({ restartReason }) => restartReason !== undefined) === true;
   const savedMs = end === 'lost' && !hasRestarted ? (checkpoints?.atMs.at(-1) ?? startedMs) - startedMs : 0;
-  return Math.max(0, Math.min(redoneMs, lengthMs - Math.max(0, savedMs)));
+  return Math.max(0, Math.min(redoneMs, workMs, lengthMs - Math.max(0, savedMs)));
 }
 
 /** True if the execution has certainly saved no work. A lease that is done may have forgotten its checkpoint. */
@@ -128,14 +136,18 @@ function checkpointText({ checkpoints, fencingToken }: Attempt, lease: Lease | n
   return [`${countText(count, 'checkpoint')}${progress === undefined ? '' : ` to ${showPercent(progress)}`}`];
 }
 
-function summaryOf({ state, lease, overdue }: TaskView, executions: readonly ExecutionCard[]): string {
+function summaryOf(task: TaskView, executions: readonly ExecutionCard[], nowMs: number): string {
+  const { state, lease, overdue } = task;
   const interruptions = countInterruptions(lease);
   const name = `${state.charAt(0).toUpperCase()}${state.slice(1)}`;
   if (overdue) return OVERDUE_TEXT;
   if (interruptions === 0) return `${name}, with no interruption${isFinal(state) ? '' : ' so far'}.`;
-  const sum = (of: (execution: ExecutionCard) => number): number => executions.reduce((ms, one) => ms + of(one), 0);
-  const lostMs = sum((one) => one.lostMs);
-  const totalMs = sum(({ startMs, endMs, preparingMs }) => endMs - startMs - preparingMs);
+  const lostMs = executions.reduce((ms, one) => ms + one.lostMs, 0);
+  const workOf = (attempt: Attempt, index: number): number =>
+    hasKeptNothing(attempt, task)
+      ? (executions[index]?.lostMs ?? 0)
+      : workedMs(attempt, attempt.startedMs + lengthOf(attempt, task, nowMs));
+  const totalMs = (lease?.attempts ?? []).reduce((ms, attempt, index) => ms + workOf(attempt, index), 0);
   const loss = lostMs === 0 ? 'No work was lost.' : `It lost ${spanText(lostMs)} of its ${spanText(totalMs)} of work.`;
   // An interruption is not the cause of a failure or a cancellation.
   const link = state === 'failed' || state === 'canceled' ? ', with' : ' after';

@@ -1,6 +1,8 @@
 /** Predicts whether a task will miss its deadline, from its expected time and the work that it has done. */
+
 import { isFinal, type TaskView } from '../../../../aws/tasks/view.js';
 import { committedWorkMs, inheritedWorkMs } from '../../../../core/tasks/queue/leases.js';
+import { keptWorkMs, workedMs } from '../../../../core/tasks/queue/reports/worked.js';
 import type { TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { showSpan } from '../../../../core/text/format.js';
 import { SECOND_MS } from '../../../../core/units.js';
@@ -13,10 +15,10 @@ function doneMs({ state, lease }: Progress, spec: TaskSpec, nowMs: number): numb
   const savedMs = committedWorkMs(lease, spec);
   const current = lease?.attempts.at(-1);
   if (state !== 'running' || lease === null || current === undefined) return savedMs;
-  if (lease.checkpoint?.fencingToken !== current.fencingToken) return savedMs + Math.max(0, nowMs - current.startedMs);
+  if (lease.checkpoint?.fencingToken !== current.fencingToken) return savedMs + workedMs(current, nowMs);
   // The checkpoint already contains a part of this execution, and does not say which.
   const keptMs = lease.attempts.reduce(
-    (sum, { startedMs, endedMs, redoneMs }) => sum + Math.max(0, (endedMs ?? nowMs) - startedMs - redoneMs),
+    (sum, attempt) => sum + keptWorkMs(attempt, nowMs),
     inheritedWorkMs(lease, spec),
   );
   return Math.max(savedMs, keptMs);

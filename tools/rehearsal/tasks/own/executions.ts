@@ -130,9 +130,9 @@ export function executionsOf(task: OwnTask, notices: readonly Notice[]): OwnExec
     const startedMs = started?.atMs ?? attempt.startedMs;
     const nextMs = attempts[index + 1]?.startedMs ?? startedMs;
     const endedMs = attempt.endedMs ?? nextMs;
-    // The node that takes over a lease knows only when it was claimed, so it counts the setup and the downloads as lost
-    // work. A slow setup would then look as if the checkpoints had failed.
-    const wasTakenOver = end === 'lost' && last('task-failed') === undefined;
+    // The node that takes over a lease counts the setup and the downloads as lost work, unless the lease has their time.
+    // A slow setup would then look as if the checkpoints had failed.
+    const wasTakenOver = end === 'lost' && last('task-failed') === undefined && attempt.setupMs === undefined;
     const preparedMs = wasTakenOver ? Math.max(0, startedMs - attempt.startedMs) : 0;
     const stop = stopOf(last('task-stopped'), last('task-evacuated'));
     const lastUpload = last('checkpoint-saved', 'checkpoint-failed', 'checkpoint-not-saved');
