@@ -80,6 +80,10 @@ export function isRestored(spec: Spec, record: ReleaseRecord | null): boolean {
   if (judgedVersions(spec, record).some((other) => isRejected(other) && other.atMs > own.atMs)) return true;
   // A version that was never accepted has left only its rollout.
   const rollout = record?.rollout;
+  // A version whose bake time was cut short replaces that rollout with its own.
+  const isLeft = ({ fromMs, untilMs }: { fromMs: WallMs; untilMs?: WallMs }): boolean =>
+    untilMs === undefined && own.atMs < fromMs;
+  if (rollout?.resumedMs !== undefined && rollout.rejectedRuns?.some(isLeft)) return true;
   const isAbandoned = rollout !== undefined && (rollout.result === 'failed' || !isCurrent(rollout.revision, spec));
   return isAbandoned && own.atMs < (rollout.endedMs ?? rollout.startedMs);
 }

@@ -3,6 +3,7 @@
  * read the alarms and keep the bake time. Each node with the version reports its own failures (late-failures.ts).
  * release.ts writes what this file decides, on condition that the record has not changed.
  */
+
 import type { AlarmView, Outcome } from '../../cloud/calls.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import type { Member } from '../../gossip/member.js';
@@ -23,7 +24,7 @@ import { hasWorked } from '../../release/versions.js';
 import { rendezvousRank } from '../../rng.js';
 import { findNodes, isLiveNode } from '../../slots/nodes.js';
 import { isWatched } from '../../spec/deployment.js';
-import { isCurrent, wantedRevision } from '../../spec/revision.js';
+import { isCurrent, isSameVersion, wantedRevision } from '../../spec/revision.js';
 import type { Spec } from '../../spec/spec.js';
 import { after, type WallMs, wallMs } from '../../time.js';
 import type { ReadonlyState, Writable } from '../access.js';
@@ -58,11 +59,12 @@ export function watchRollout(state: Writable<'release' | 'calls' | 'update'>, st
   if (release.watch?.key !== key) release.watch = new RolloutWatch(key);
   const { watch } = release;
   const isProven = rollout !== null && isProofOf(spec, release.record?.proven);
-  const isJudged = isProven && state.phase === 'serving' && isCurrent(state.revision, spec);
+  const isRollingBack = rollout !== null && replacesRejectedNodes(state);
+  const isJudged = isProven && !isRollingBack && state.phase === 'serving' && isCurrent(state.revision, spec);
   watch.failure = isJudged && !release.isOnTrial && !isCanary(state) ? trackFailures(state, watch, step) : null;
   // A rollback that halts is tried again instead: see rollback.ts.
   if (isProven && state.update?.isHalted && !isRestored(spec, release.record)) handleHalt(state, watch, step);
-  if (rollout !== null) watch.failed ??= findFailure(state, watch, rollout, step);
+  if (rollout !== null && !isRollingBack) watch.failed ??= findFailure(state, watch, rollout, step);
   if (state.phase === 'checking' || step.scheduleIfFuture(watch.dueMs)) return;
   watch.dueMs = step.wakeIn(rollout === null ? state.timings.specPollMs : state.timings.recheckMs);
   watch.isWatcher = isWatcher(state);
@@ -73,6 +75,14 @@ export function watchRollout(state: Writable<'release' | 'calls' | 'update'>, st
   watch.listedIds = null;
   if (isProven && !hasOutdatedMember(state) && hasSlotWithoutMember(state)) listNodes(state, watch, step);
 }
+
+/**
+ * True while a version that has come back has nodes of the rejected one left to replace. Its bake time may have been cut
+ * short, but it is judged only afterwards. A failure would end the rollback for good, and leave those nodes serving.
+ */
+const replacesRejectedNodes = ({ spec, release: { record }, gossip }: ReadonlyState): boolean =>
+  isRestored(spec, record) &&
+  liveMembers(gossip).some(({ meta }) => !isSameVersion(meta.revision, wantedRevision(spec)));
 
 /** A sick replacement can halt an update, and nobody would resume it while the deployment waits. */
 function handleHalt(state: Writable<'update'>, watch: RolloutWatch, step: Step): void {
