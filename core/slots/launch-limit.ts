@@ -2,19 +2,21 @@
  * The hard limit on launches: no launch brings the cluster above twice its most nodes, or twice its most vCPUs. That
  * leaves room for one replacement beside each node. Two kinds of launch never wait for the limit, because a slot would
  * be out of service meanwhile: the replacement of a node with an interruption notice, and the launch for an empty slot.
+ * One repair at a time may exceed it too.
  *
  * Callers launch for different slots at the same time, and EC2 lists a new instance only after a while. So a count first
  * assumes that every other slot has one more instance than EC2 lists. Only if that leaves no room does the caller read
  * the records of those slots, until enough of them show no launch. Each caller claims its own record before it counts,
  * so of two that compete for the last place, at least one sees the other.
  */
+
 import type { LaunchedNode, NodeView, SlotRecord } from '../cloud/calls.js';
 import { instanceSize, unknownSize } from '../hardware/instance-sizes.js';
 import { typesOfSlot } from '../sizes/node-sizes.js';
 import { type Spec, slotsOf } from '../spec/spec.js';
 import type { WallMs } from '../time.js';
 import { MINUTE_MS } from '../units.js';
-import { bySlot, hasNotice, isLiveNode } from './nodes.js';
+import { bySlot, hasNotice, isLiveNode, needsRepair } from './nodes.js';
 
 /** The limit is this multiple of the cluster's size. */
 export const LIMIT_FACTOR = 2;
@@ -41,6 +43,8 @@ export interface Census {
   readonly room: Amount;
   /** The other slots whose records may show that they launch nothing. */
   readonly doubtful: readonly number[];
+  /** True if the room is that for a repair beyond the limit. */
+  readonly isForRepair?: true;
 }
 
 /**
@@ -68,6 +72,14 @@ export function takeCensus(
   };
 }
 
+/** The census for a repair that the limit has no room for. It has one place, which another slot's repair or launch takes. */
+export function takeRepairCensus(spec: Spec, slot: number, nodes: readonly NodeView[]): Census {
+  const countedIn = bySlot(nodes.filter(isCounted));
+  const others = [...slotsOf(spec)].filter((other) => other !== slot && countedIn(other).length > 0);
+  const repairs = others.filter((other) => countedIn(other).length > 1 && countedIn(other).some(needsRepair));
+  return { room: { nodes: -others.length - repairs.length, vCpus: 0 }, doubtful: others, isForRepair: true };
+}
+
 export const hasRoom = ({ room }: Pick<Census, 'room'>): boolean => room.nodes >= 0 && room.vCpus >= 0;
 
 /** True if the records of the doubtful slots could still show that there is room. */
@@ -75,7 +87,8 @@ export const mayHaveRoom = ({ room, doubtful }: Census, spec: Spec): boolean =>
   hasRoom({ room: plus(room, nextNodes(spec, doubtful)) });
 
 /** Removes the first doubtful slot. Its place becomes free if `isIdle` is true. */
-export const withoutFirstDoubt = ({ room, doubtful }: Census, isIdle: boolean, spec: Spec): Census => ({
+export const withoutFirstDoubt = ({ room, doubtful, ...rest }: Census, isIdle: boolean, spec: Spec): Census => ({
+  ...rest,
   room: isIdle ? plus(room, nextNodes(spec, doubtful.slice(0, 1))) : room,
   doubtful: doubtful.slice(1),
 });
@@ -86,7 +99,7 @@ export function showsNoLaunch(record: SlotRecord | null, nodes: readonly NodeVie
   return !isClaimed && !isUnlisted(record?.launched, nodes, wallMs);
 }
 
-const isUnlisted = (launched: LaunchedNode | undefined, nodes: readonly NodeView[], wallMs: WallMs): boolean =>
+export const isUnlisted = (launched: LaunchedNode | undefined, nodes: readonly NodeView[], wallMs: WallMs): boolean =>
   launched !== undefined &&
   wallMs - launched.atMs < LISTED_WITHIN_MS &&
   !nodes.some(({ instanceId }) => instanceId === launched.instanceId);

@@ -11,9 +11,11 @@ import {
   type Census,
   hasRoom,
   isCounted,
+  isUnlisted,
   mayHaveRoom,
   showsNoLaunch,
   takeCensus,
+  takeRepairCensus,
   withoutFirstDoubt,
 } from './launch-limit.js';
 import { failedStarts, findNodes, generationOf, hasNotice, inSlot, isLiveNode } from './nodes.js';
@@ -80,7 +82,13 @@ export function handleOtherRecord(
 
 function continueCensus(state: Provisioning, census: Census, spec: Spec, ctx: Context): Provisioning {
   if (hasRoom(census)) return admit(state, ctx);
-  return mayHaveRoom(census, spec) ? { ...state, census, dueMs: ctx.nowMs } : hold(state, 'limit', ctx);
+  if (mayHaveRoom(census, spec)) return { ...state, census, dueMs: ctx.nowMs };
+  const { purpose, slot, listed } = state;
+  // A slot whose last replacement is still there, or may be, gets no further one.
+  const isAlone =
+    inSlot(slot, listed).filter(isCounted).length === 1 && !isUnlisted(state.formerLaunch, listed, ctx.wallMs);
+  if (purpose !== 'repair' || census.isForRepair || !isAlone) return hold(state, 'limit', ctx);
+  return continueCensus(state, takeRepairCensus(spec, slot, listed), spec, ctx);
 }
 
 /**

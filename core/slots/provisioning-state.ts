@@ -41,10 +41,11 @@ export type Stage =
  * - drain: for the same, while the caller drains.
  * - fix: to try a new version beside a caller that is broken. The nodes of removed slots do not count, because they
  *   stay until this slot works, and no fix could be deployed otherwise.
+ * - repair: to replace a caller that is sick. It may exceed the limit, unless another slot's repair is under way.
  * - interruption: for a node that EC2 reclaims. It never waits.
  * - operator: for a command of a user. It never waits either.
  */
-export type LaunchPurpose = 'fill' | 'replacement' | 'drain' | 'fix' | 'interruption' | 'operator';
+export type LaunchPurpose = 'fill' | 'replacement' | 'drain' | 'fix' | 'repair' | 'interruption' | 'operator';
 
 /** What a launch waits for: room within the limit, the end of a failed node, or a probe that serves. */
 export type HoldCause = 'limit' | 'failed-attempt' | 'probes';

@@ -121,6 +121,8 @@ function isFinished(state: ReadonlyState, { slot, kind, stage, slotLaunch, hold 
   // The reason for the replacement can go away. For example, a rollback makes this node up to date again.
   const isStillNeeded =
     kind === 'best-effort' ||
+    // Peers count a node that boots only as long as this launch shows it.
+    stage === 'watch' ||
     state.leaving !== null ||
     state.update !== null ||
     state.postponement !== null ||
@@ -165,7 +167,8 @@ function purposeOf(state: ReadonlyState, slot: number, spec: Spec, step: Step): 
   if (slot !== state.identity.slotLaunch.slot) return 'fill';
   if (state.interruption.interruption !== null) return 'interruption';
   if (state.leaving !== null) return 'drain';
-  return spec.launch.trial !== undefined && isBroken(state, step) ? 'fix' : 'replacement';
+  if (spec.launch.trial !== undefined && isBroken(state, step)) return 'fix';
+  return state.repair.isReplacing ? 'repair' : 'replacement';
 }
 
 /** Only a rolling update launches a version that has not proved itself. All other launches use the last that worked. */
