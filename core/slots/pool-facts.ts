@@ -19,6 +19,7 @@ import {
   isInterrupted,
   isLiveNode,
   isServing,
+  reportsFailure,
 } from './nodes.js';
 import type { PlacedNode } from './pools.js';
 
@@ -90,7 +91,12 @@ export function findZoneFailures(nodes: readonly NodeView[], spec: Spec, wallMs:
   const worked = [...serving, ...nodes.filter((node) => node.drain?.hasServed === true && !hasFailed(node))];
   const hasRecovered = ({ zone, launchTimeMs }: NodeView): boolean =>
     worked.some((node) => node.zone === zone && node.launchTimeMs > launchTimeMs);
-  const failed = nodes.filter((node) => hasFailed(node) && blamesZone(node) && !hasRecovered(node));
+  // Such a node has stayed on trial only because its version has failed elsewhere.
+  const isOnlyRejected = (node: NodeView): boolean =>
+    node.trial == null && node.phase == null && node.workloads != null && !reportsFailure(node);
+  const failed = nodes.filter(
+    (node) => hasFailed(node) && blamesZone(node) && !hasRecovered(node) && !isOnlyRejected(node),
+  );
   // A node that has served shows that its zone worked, so a defect of its own is more likely, until a second one fails.
   const isEvidence = (node: NodeView): boolean =>
     !hasServed(node) || failed.some((other) => other !== node && other.zone === node.zone);

@@ -15,12 +15,13 @@ import {
 } from '../../cloud/tags.js';
 import { liveMembers } from '../../gossip/gossip.js';
 import { parseAnswers } from '../../relay/recent.js';
+import { hasFailedRollout } from '../../release/rollout.js';
 import { digestOf } from '../../spec/revision.js';
 import { runsTasks } from '../../spec/spec.js';
 import { after } from '../../time.js';
 import { HOUR_MS, MINUTE_MS } from '../../units.js';
 import type { ReadonlyState, Writable } from '../access.js';
-import { isCallPending, sendCall } from '../calls.js';
+import { isCallPending, sendAndForget, sendCall } from '../calls.js';
 import { isInLaunchLoop, longTasksTag } from '../drain/long-tasks.js';
 import { isCanary } from '../health/canary-state.js';
 import { workloadHealth } from '../health/workload-health.js';
@@ -46,7 +47,7 @@ const MEASUREMENTS: ReadonlySet<OwnTag> = new Set(['load', 'answers']);
 
 /** Brings the tags up to date, except `load` and `repair`, which their own controllers write. */
 export function reconcileOwnTags(
-  state: Writable<'phaseTag' | 'partition' | 'launchDenied' | 'calls'>,
+  state: Writable<'phaseTag' | 'release' | 'partition' | 'launchDenied' | 'calls'>,
   step: Step,
 ): void {
   writeBlockedDisruption(state, step);
@@ -61,7 +62,20 @@ export function reconcileOwnTags(
   }
   // A node that ends keeps this tag, which tells later launches that it failed in its zone.
   if (state.leaving === null) writeOwnTag(state, 'failedCheck', describeFailure(state, step), step);
+  reportRejectedVersion(state, step);
   writePhase(state, step);
+}
+
+/**
+ * A node whose version has failed its rollout stays on trial, and writes no phase. Its version without a failing check
+ * shows that it works, so that it does not count against its zone: see slots/pool-facts.ts.
+ */
+function reportRejectedVersion(state: Writable<'release' | 'calls'>, step: Step): void {
+  const { release, revision, spec, phaseTag, identity } = state;
+  if (release.hasReportedVersion || !release.isOnTrial || phaseTag.wanted !== null) return;
+  if (workloadHealth(state) !== 'healthy' || !hasFailedRollout(revision, spec, release.record)) return;
+  release.hasReportedVersion = true;
+  sendAndForget(state, { op: 'tagNode', instanceId: identity.id, tags: { [TAG.workloads]: digestOf(revision) } }, step);
 }
 
 function writeBlockedDisruption(state: Writable<'calls'>, step: Step): void {

@@ -37,6 +37,8 @@ export class ReleaseProgress {
   failedStart: { readonly revision: string; readonly atMs: WallMs } | null = null;
   /** True if that has happened on this node. */
   hasFailedToStart = false;
+  /** True once this node has written its version into a tag, because it is healthy but can never pass its trial. */
+  hasReportedVersion = false;
   /** False if EC2 listed no other running node when this agent started. */
   expectsPeers = true;
   /** What this node has seen of the rollout, or null if the cluster has neither a bake time nor alarms. */
