@@ -147,6 +147,7 @@ export const toPeerView = ({ id, address, meta }: Member, self: Pick<NodeState, 
   address,
   leaving: meta.leaving !== null,
   isOnDemand: meta.lifecycle === 'on-demand',
+  seesTaskAtRisk: meta.urgentTasks !== undefined,
   isLessHealthy: meta.workload !== 'healthy' && self.meta.workload === 'healthy',
   isSuccessor:
     meta.slotLaunch.slot === self.meta.slotLaunch.slot &&

@@ -108,7 +108,9 @@ export function* withUrgentSlots(
   if (slots.length === 0 || !runsTasks(spec) || catalogOf(spec) !== null || nodes.some(isServing)) return spec;
   const { wallMs } = yield* now();
   const { tasks } = yield* readQueueHead(spec, wallMs);
-  return { ...spec, urgentSlots: slots.slice(0, tasks.filter((task) => isUrgent(task, spec, wallMs)).length) };
+  const booting = usableNodes(spec, nodes, wallMs).filter(({ lifecycle }) => lifecycle === 'on-demand');
+  const lacking = tasks.filter((task) => isUrgent(task, spec, wallMs)).length - booting.length;
+  return { ...spec, urgentSlots: slots.slice(0, Math.max(0, lacking)) };
 }
 
 /** True if EC2 has lately refused every size that holds the task. */

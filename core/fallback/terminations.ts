@@ -94,14 +94,17 @@ const hasStuckWorker = (node: NodeView, { spec, wallMs }: ClusterState): boolean
 
 /**
  * A node whose service never starts still runs tasks. It reports long ones only if the nodes before it have failed too.
- * While no other node is healthy either, a replacement would only make those tasks start again.
+ * A replacement would then only make those tasks start again. Beside healthy nodes, the slot tries again sooner: as soon as
+ * a newer node shows that the service can start, and after the tasks that this node has taken within its boot timeout.
  */
 function isKeptForTasks(
   { longTasksSinceMs = null, launchTimeMs }: NodeView,
   facts: ClusterState & HealthFacts,
 ): boolean {
   if (longTasksSinceMs === null || facts.wallMs - launchTimeMs > facts.spec.policy.taskWaitMs) return false;
-  return !facts.nodes.some((other) => isLiveNode(other) && isHealthy(other, facts));
+  const healthy = facts.nodes.filter((other) => isLiveNode(other) && isHealthy(other, facts));
+  const isEarly = longTasksSinceMs - launchTimeMs <= facts.spec.policy.bootTimeoutMs;
+  return healthy.every((other) => isEarly && other.launchTimeMs < launchTimeMs);
 }
 
 /**

@@ -1,9 +1,12 @@
 /** The parts of the sizer (sizer.ts) for tasks that require On-Demand nodes, or whose deadlines call for them. */
+
 import { holds } from '../sizes/fit.js';
 import { withOnDemand } from '../sizes/node-sizes.js';
 import { allowedOnDemandSlots } from '../spec/on-demand.js';
 import { slotsOf } from '../spec/spec.js';
+import type { Change } from './change.js';
 import { fitsNoSlot } from './change.js';
+import type { SlotBin } from './layout.js';
 import type { Bin, Item } from './packing.js';
 import type { Draft } from './sizer-draft.js';
 
@@ -36,12 +39,40 @@ export function settleCapacityTypes({ change }: Draft): void {
 }
 
 /**
- * Returns the empty slots that a task with an urgent deadline waits for. If EC2 refuses its size on Spot, the task has no
- * place, and gets the slot that keeps asking for that size.
+ * Returns the empty slots that the tasks with an urgent deadline wait for, and at most one for each task. If EC2 refuses its
+ * size on Spot, the task has no place, and gets a slot that keeps asking for that size.
+ * @param before the urgent slots of the last plan
  */
-export function findUrgentSlots(emptySlots: ReadonlyMap<number, Bin>, unplaced: readonly Item[]): number[] {
-  const homeless = unplaced.filter(({ need }) => need.isUrgent);
-  const isAwaited = ({ items, capacity }: Bin): boolean =>
-    items.length > 0 ? items.some(({ need }) => need.isUrgent) : homeless.some(({ need }) => holds(capacity, need));
-  return [...emptySlots].flatMap(([slot, bin]) => (isAwaited(bin) ? slot : [])).sort((a, b) => a - b);
+export function findUrgentSlots(
+  emptySlots: ReadonlyMap<number, Bin>,
+  { unplaced, kept, closed }: Change,
+  before: readonly number[] = [],
+): number[] {
+  const empty = [...emptySlots].sort(([a], [b]) => a - b);
+  const isSpare = (slot: SlotBin): boolean =>
+    slot.hasNode && slot.running === 0 && !closed.has(slot) && !slot.bin.items.some(({ need }) => need.isUrgent);
+  const spare = [...kept].filter(isSpare).flatMap(({ bin }) => (bin.capacity.onDemand ? bin : []));
+  const groups = [
+    ...empty.map(([slot, { items }]) => ({ slot, items: items.filter(({ need }) => need.isUrgent) })),
+    ...unplaced.filter(({ need }) => need.isUrgent).map((item) => ({ slot: undefined, items: [item] })),
+  ];
+  const urgent = new Set<number>();
+  for (const { slot: planned, items } of groups.filter((group) => group.items.length > 0)) {
+    const suits = ({ capacity }: Bin): boolean => items.every(({ need }) => holds(capacity, need));
+    // Each step plans anew, but the task takes the first On-Demand node that comes: see tasks/worker/queue/at-risk.ts.
+    const coming = spare.findIndex(suits);
+    if (coming >= 0) {
+      spare.splice(coming, 1);
+      continue;
+    }
+    const open = empty.filter(([slot, bin]) => !urgent.has(slot) && suits(bin));
+    const [slot] =
+      open.find(([, bin]) => bin.capacity.onDemand) ??
+      open.find(([slot]) => before.includes(slot)) ??
+      open.find(([slot]) => slot === planned) ??
+      open[0] ??
+      [];
+    if (slot !== undefined) urgent.add(slot);
+  }
+  return [...urgent].sort((a, b) => a - b);
 }

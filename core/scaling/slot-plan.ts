@@ -50,11 +50,12 @@ export function vacantBaseSlots({ spec, nodes, slotRange }: Cluster, used: Reado
  * because the node would stay, and none would be launched.
  */
 export function numberSlots(
-  { kept, closed, added, unplaced, vacatedSlot }: Change,
+  change: Change,
   limitedBy: SizeLimit | null,
   cluster: Cluster,
   refusals: Refusals,
 ): SlotPlan {
+  const { kept, closed, added, vacatedSlot } = change;
   const { catalog, nodes, spec } = cluster;
   const sizeBySlot = new Map([...kept].map(({ slot, nextSize }) => [slot, nextSize]));
   const holders = new Map(nodes.map((node) => [node.slot, node]));
@@ -99,7 +100,7 @@ export function numberSlots(
     while (!isFreeFor(slot, bin.size)) slot++;
     if (slot < limitOf(bin.size)) assign(slot, bin);
   }
-  const urgentSlots = findUrgentSlots(emptySlots, unplaced);
+  const urgentSlots = findUrgentSlots(emptySlots, change, spec.urgentSlots);
   const { refusedSizes: refused = [] } = refusals.spec;
   const sizes: Record<number, InstanceSize> = {};
   for (const [slot, { instance }] of sizeBySlot) {

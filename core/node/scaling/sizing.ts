@@ -7,6 +7,8 @@ import { stepSizer } from '../../scaling/sizer.js';
 import { sizerTerms } from '../../scaling/sizer-terms.js';
 import type { SlotPlan } from '../../scaling/slot-plan.js';
 import { catalogOf, scaledTasks, uniformCatalog } from '../../sizes/node-sizes.js';
+import { runsOnlyTasks } from '../../spec/spec.js';
+import { unservedLifeMs } from '../../tasks/queue/nodes/unserved.js';
 import { criuFailureOf } from '../../tasks/suspend/failure.js';
 import type { WorkerRole } from '../../tasks/worker/port.js';
 import type { ReadonlyState, Writable } from '../access.js';
@@ -16,12 +18,14 @@ import { watchEmptySlots } from './empty-slots.js';
 import { findKeptNodes } from './kept-nodes.js';
 
 /** Returns what this node's task worker must know about the sizing of the cluster. */
-export const workerRole = ({ spec, scaling, gossip }: ReadonlyState): WorkerRole => ({
+export const workerRole = ({ spec, scaling, gossip, phaseTag, repair }: ReadonlyState): WorkerRole => ({
   surveysDemand: scaling.isDecider && scaledTasks(spec) !== null,
   hasMixedSizes: catalogOf(spec)?.isMixed ?? false,
   closedSlots: scaling.isDecider ? (spec.closedSlots?.length ?? 0) : 0,
   smallerSizes: spec.scaling === undefined ? undefined : scaling.smallerSizes,
   lacksSpot: spec.launch.onDemandAfter === null && waitsForSpot(liveMembers(gossip)),
+  unservedLifeMs:
+    phaseTag.hasServed || runsOnlyTasks(spec) || repair?.hasServedBefore ? undefined : unservedLifeMs(spec.policy),
 });
 
 /** True if EC2 refuses launches. Only a cluster without the fallback to On-Demand has to wait then. */

@@ -196,6 +196,8 @@ export interface WorkerRole {
   readonly smallerSizes?: readonly Offer[] | undefined;
   /** True while the cluster waits for Spot capacity, because it has no fallback to On-Demand. */
   readonly lacksSpot?: boolean;
+  /** Until the node's service has started: how long the node can stay if it never does. See queue/nodes/unserved.ts. */
+  readonly unservedLifeMs?: number | undefined;
 }
 
 /** What gossip says about another node. */
@@ -205,6 +207,8 @@ export interface PeerView {
   /** True if the peer is draining. */
   readonly leaving: boolean;
   readonly isOnDemand?: boolean;
+  /** True if the peer may know of a waiting task whose deadline is at risk: see queue/at-risk.ts. */
+  readonly seesTaskAtRisk?: boolean;
   /** True if the peer is not healthy while this node is. Its worker may not be running. */
   readonly isLessHealthy?: boolean;
   /** True if the peer is a newer node in this node's slot, is healthy, and stays: see drain/prepare.ts. */

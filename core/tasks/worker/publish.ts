@@ -26,7 +26,8 @@ export function reconcilePublish(state: WorkerState): void {
     cachedData: state.cachedData,
     work: state.newestTaskAt,
     onDemandRequested: onDemand.isRequested,
-    urgentTasks: onDemand.isRequested ? onDemand.urgentWaiting : undefined,
+    // Even a zero tells the peers to look for a deadline that is at risk: see queue/at-risk.ts.
+    urgentTasks: onDemand.isRequested || onDemand.hasTaskAtRisk ? onDemand.urgentWaiting : undefined,
     onDemandWish: onDemand.wish,
     lacksS3: state.outage.lostSinceMs !== null,
     immovableTasks: immovable.length,

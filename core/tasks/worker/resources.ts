@@ -80,7 +80,8 @@ export const acceptsTasks = (state: WorkerState): boolean => state.phase === 'ru
 
 /**
  * A node that runs a suspect takes no task, but still looks at the queue. Otherwise, while every node runs a suspect,
- * none would fail the task that has been found to crash its nodes.
+ * none would fail the task that has been found to crash its nodes. A node that has reserved its room looks too, in case
+ * the task is released to the queue.
  */
 export const looksAtQueue = (state: WorkerState, free: FreeResources): boolean =>
-  hasSpareCapacity(free) || runsSuspect(state);
+  hasSpareCapacity(free) || runsSuspect(state) || state.reservations.size > 0;

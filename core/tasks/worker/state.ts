@@ -209,6 +209,8 @@ export interface Reservation {
   readonly devices: readonly number[];
   readonly senderId: string;
   readonly expiresMs: MonoMs;
+  /** When the last offer arrived. */
+  readonly offeredMs: MonoMs;
 }
 
 /** See drain/preparations.ts. */
@@ -308,6 +310,8 @@ interface OnDemandState {
   /** The keys of this node's tasks whose deadlines call for On-Demand, and the number of such waiting tasks. */
   urgentHere: ReadonlySet<string>;
   urgentWaiting: number;
+  /** True if this node is the watcher, and knows of a waiting task whose deadline is at risk: see queue/at-risk.ts. */
+  hasTaskAtRisk?: boolean;
   wish: OnDemandWish | null;
   /** The request to nodes before 0.9.0 stays in force until the first check after this time. */
   requestedUntilMs: MonoMs;

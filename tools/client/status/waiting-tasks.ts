@@ -43,6 +43,7 @@ import { type WaitReason, whyBlocked } from '../view/wait-reason.js';
 import { crashingTaskIssues, type HeldLease } from './crashing-tasks.js';
 import { criuIssues } from './criu-issues.js';
 import { idleTaskIssues } from './idle-tasks.js';
+import { lateTaskIssues } from './late-tasks.js';
 
 /** The most open objects that are read. Each has one task, or up to 500 of an array. */
 const MAX_READS = 20;
@@ -73,7 +74,8 @@ async function readIssues(session: Session, view: ClusterView): Promise<Issue[]>
   const blocked = await blockedIssues(store, leaseMs);
   const queue = await readWaiting(store, leaseMs);
   const crashing = await crashingTaskIssues(store, queue.held, queue.nowMs);
-  const others = [...blocked, ...withoutCriu, ...crashing, ...(await idleTaskIssues(store, queue.held, queue.nowMs))];
+  const idle = await idleTaskIssues(store, queue.held, queue.nowMs);
+  const others = [...blocked, ...withoutCriu, ...crashing, ...idle, ...(await lateTaskIssues(store, queue))];
   if (queue.groups.length === 0) return others;
   const room = await roomOf(session, spec);
   const nodes = view.nodes.map(({ node }) => node);
@@ -123,6 +125,8 @@ interface WaitingGroup {
   readonly waitedMs: number;
   /** True if each of these tasks needs a node of its own: see core/tasks/queue/nodes/crashes.ts. */
   readonly isSuspect?: true;
+  /** The lease of the first of these tasks, if it has one that was read. */
+  readonly lease?: Lease;
 }
 
 interface WaitingQueue {
@@ -132,6 +136,9 @@ interface WaitingQueue {
   readonly hasMore: boolean;
   /** The leases of the running tasks. */
   readonly held: readonly HeldLease[];
+  /** The keys of all open objects, and of all leases. */
+  readonly openKeys: readonly string[];
+  readonly leaseKeys: ReadonlySet<string>;
   readonly nowMs: number;
 }
 
@@ -139,7 +146,8 @@ interface WaitingQueue {
 export async function readWaiting(store: QueueStore, leaseMs: number): Promise<WaitingQueue> {
   const open = await store.listSome(OPEN, { pages: MAX_PAGES });
   const { nowMs } = open;
-  if (open.entries.length === 0) return { groups: [], hasMore: false, held: [], nowMs };
+  if (open.entries.length === 0)
+    return { groups: [], hasMore: false, held: [], openKeys: [], leaseKeys: new Set(), nowMs };
   const leases = await store.listSome(LEASES, { pages: MAX_PAGES });
   const renewed = leases.entries.filter(
     ({ bytes, modifiedMs }) => !isApparentlyFree(bytes) && leases.nowMs - modifiedMs <= leaseMs,
@@ -180,7 +188,14 @@ export async function readWaiting(store: QueueStore, leaseMs: number): Promise<W
       const alike = entries.filter((entry) => suspects.has(leaseKey(entry)) === areSuspects);
       if (alike[0] === undefined) return [];
       const waitedMs = nowMs - alike[0].submittedMs;
-      return { ids: alike.map(({ id }) => id), spec, waitedMs, ...(areSuspects && { isSuspect: true }) };
+      const lease = waiting.get(leaseKey(alike[0]));
+      return {
+        ids: alike.map(({ id }) => id),
+        spec,
+        waitedMs,
+        ...(areSuspects && { isSuspect: true }),
+        ...(lease && { lease }),
+      };
     });
   const unreadable = (entries: readonly OpenEntry[], error: string): WaitingGroup[] =>
     groupOf(entries, null).map((group) => ({ ...group, error }));
@@ -200,7 +215,11 @@ export async function readWaiting(store: QueueStore, leaseMs: number): Promise<W
   const unread = candidates.slice(MAX_READS);
   const singles = unread.filter(({ key }) => countInOpenKey(key) === 1);
   const groups = [...read.flat(), ...singles.flatMap((entry) => groupOf([entry], null))];
-  return { groups, hasMore: open.more || singles.length < unread.length, held: renewed, nowMs };
+  const keys = {
+    openKeys: open.entries.map(({ key }) => key),
+    leaseKeys: new Set(leases.entries.map(({ key }) => key)),
+  };
+  return { groups, hasMore: open.more || singles.length < unread.length, held: renewed, ...keys, nowMs };
 }
 
 /**

@@ -5,6 +5,7 @@ import { FAILED_PULL, FAILED_WORKER, splitFailedCheck } from '../../../core/clou
 import { isStuckInBoot, REMOVAL_MS } from '../../../core/slots/failed-attempts.js';
 import { isBootOverdue } from '../../../core/slots/nodes.js';
 import type { Spec } from '../../../core/spec/spec.js';
+import { unservedLifeMs } from '../../../core/tasks/queue/nodes/unserved.js';
 import { elapsedText } from '../../../core/text/format.js';
 import { wallMs } from '../../../core/time.js';
 import { type Issue, issueOf, type NodeRow } from './view.js';
@@ -72,6 +73,9 @@ export function findNodeIssues(row: NodeRow, spec: Spec): Issue[] {
     if (isStuckInBoot(node, spec.policy, nowMs, REMOVAL_MS) && node.longTasksSinceMs == null) {
       const text = `${late} It should have been terminated, and still costs money. To end it, run: aws ec2 terminate-instances --instance-ids ${node.instanceId}`;
       found.push({ ...issueOf('stuck-boot', text, [row]), command: logs });
+    } else if (node.longTasksSinceMs != null) {
+      const kept = `It is kept for its tasks, which would start over elsewhere, for at most ${elapsedText(unservedLifeMs(spec.policy))} after its launch (failover.taskWaitTime).`;
+      add('stuck-boot', `${late} ${kept}`, `Still not serving after ${limit}. ${kept}`, logs);
     } else {
       add(
         'stuck-boot',

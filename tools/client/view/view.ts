@@ -183,6 +183,7 @@ const ISSUE_LEVELS = {
   'criu-fails': 'risk',
   'crashing-task': 'risk',
   'idle-task': 'risk',
+  'late-task': 'risk',
   'tasks-waiting': 'waiting',
   starting: 'waiting',
   standby: 'waiting',

@@ -20,7 +20,7 @@ export const requiresOnDemand = ({ onDemandAfter }: Flagged, lease: Lease | null
 export const asPlaced = (spec: TaskSpec, lease: Lease | null, alsoLost = false): TaskSpec =>
   spec.onDemandAfter && requiresOnDemand(spec, lease, alsoLost) ? { ...spec, onDemandAfter: 0 } : spec;
 
-/** The same for a task that waits. If its lease is still held, it has expired, so its holder is lost. */
+/** The same for a task that waits, as seen without gossip. If its lease is still held, its holder is probably lost. */
 export const asPlacedNext = (spec: TaskSpec, lease: Lease | null): TaskSpec =>
   asPlaced(spec, lease, lease?.state === 'held');
 

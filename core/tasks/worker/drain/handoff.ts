@@ -12,11 +12,13 @@
  * bucket, or it expires if the receiver is gone. A task without a receiver is released to the queue instead, and gossip
  * announces it like a new task.
  */
+
 import { invariant, mustExist } from '../../../invariant.js';
 import { planPlacement } from '../../../placement/plan.js';
 import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
 import { MIB } from '../../../units.js';
 import { requiresOnDemand } from '../../queue/nodes/on-demand.js';
+import { awaitsService } from '../../queue/nodes/unserved.js';
 import type { Lease } from '../../queue/task.js';
 import type { PeerMessage, PeerView } from '../port.js';
 import { cacheableFolders, cachedDataDigest } from '../queue/cached-data.js';
@@ -107,6 +109,8 @@ const needsReceiver = (state: WorkerState, task: OwnedTask): boolean =>
   task.outgoing.stage === 'none' &&
   task.outgoing.refusedBy.size < MAX_REFUSALS &&
   task.evacuation?.kind !== 'finish' &&
+  // The receiver's service may not have started either, and an offer does not tell it about the lost work.
+  !awaitsService(task.leaseState.lease, state.role.unservedLifeMs) &&
   // A program that has ended on its own is settled here: see ending.ts.
   (task.exit === null || task.stopReason !== null);
 
@@ -130,6 +134,8 @@ function sendOffer(state: WorkerState, task: OwnedTask, receiver: PeerView, rese
     if (task.outgoing.stage !== 'offered') return;
     if (response?.type === 'accept' && response.task === task.key) enterStage(task, 'accepted', NEVER);
     else handleRefusal(state, task);
+    // The peer may have accepted too late, and would keep the room for minutes.
+    if (response === null) callPeer(state, { kind: 'other' }, receiver.address, { type: 'release', task: task.key });
   });
 }
 

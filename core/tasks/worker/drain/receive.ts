@@ -20,6 +20,7 @@ import { parseLease } from '../../queue/parse.js';
 import { type Lease, taskKey } from '../../queue/task.js';
 import type { PeerMessage } from '../port.js';
 import { addTask } from '../queue/claim.js';
+import { claimStatus } from '../queue/observed.js';
 import { callPeer, callStore, hasPendingRequest } from '../requests.js';
 import { acceptsTasks, fits, freeResources, selectDevices } from '../resources.js';
 import { adoptLease, beginLeaseWrite, markLost, namesThisExecution } from '../running/lease-writes.js';
@@ -58,7 +59,7 @@ export function handleOffer(
   }
   const expiresMs = after(state.nowMs, Math.min(MAX_RESERVATION_MS, offer.keepMs));
   const devices = existing?.devices ?? selectDevices(spec, freeResources(state)) ?? [];
-  state.reservations.set(key, { spec, devices, senderId, expiresMs });
+  state.reservations.set(key, { spec, devices, senderId, expiresMs, offeredMs: state.nowMs });
   return { type: 'accept', task: key };
 }
 
@@ -97,9 +98,20 @@ export function handleRelease(state: WorkerState, senderId: string, key: string)
 }
 
 export function expireReservations(state: WorkerState): void {
-  for (const [key, { expiresMs }] of state.reservations) {
-    if (!scheduleIfFuture(state, expiresMs)) dropReservation(state, key);
+  for (const [key, { expiresMs, offeredMs }] of state.reservations) {
+    if (isBackInQueue(state, key, offeredMs) || !scheduleIfFuture(state, expiresMs)) dropReservation(state, key);
   }
+}
+
+/**
+ * True if the sender has freed or lost the lease since its offer. It sends no `take` then, and its `release` can get lost.
+ * The reservation would keep this node from claiming the very task that it is for.
+ */
+function isBackInQueue(state: WorkerState, key: string, offeredMs: MonoMs): boolean {
+  const { leases, lastPollStartMs } = state.queue;
+  if (!leases.has(key) || lastPollStartMs === null || lastPollStartMs <= offeredMs) return false;
+  const { type } = claimStatus(state, key);
+  return type === 'needs-read' || type === 'reclaimable';
 }
 
 function dropReservation(state: WorkerState, key: string): void {

@@ -5,14 +5,15 @@
  * of a similar size, it prefers those of its own line, and takes the others in an order of its own, so that nodes
  * rarely compete.
  */
+
 import { hash32, mix32 } from '../../../rng.js';
 import { rarity, shareOf } from '../../../sizes/fit.js';
 import { NEVER } from '../../../time.js';
 import { taskNeed } from '../../need.js';
-import { asPlacedNext } from '../../queue/nodes/on-demand.js';
 import { type TaskSpec, taskKey } from '../../queue/task.js';
 import { totalResources } from '../resources.js';
 import type { WorkerState } from '../state.js';
+import { asPlacedHere } from './lost-holder.js';
 import { claimStatus, findSpec, isForOtherNodes, observedLease } from './observed.js';
 import type { ClaimCandidate } from './queue-state.js';
 import { fitsOnEmptyNode } from './starvation.js';
@@ -43,7 +44,7 @@ export function orderBySize(state: WorkerState): { ordered: ClaimCandidate[]; un
     const key = taskKey(candidate.entry);
     const observed = findSpec(queue, candidate.entry);
     if (observed === undefined) unread.push(candidate);
-    const spec = observed?.spec && asPlacedNext(observed.spec, observedLease(queue, key));
+    const spec = observed?.spec && asPlacedHere(state, observed.spec, observedLease(queue, key));
     if (spec == null || state.tasks.has(key)) continue;
     const isHead: boolean = !hasHead && claimStatus(state, key).type !== 'unavailable' && fitsOnEmptyNode(state, spec);
     if (isHead && unread.length === 0 && queue.head?.key !== key) queue.head = { key, sinceMs: nowMs };

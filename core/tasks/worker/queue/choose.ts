@@ -14,6 +14,7 @@ import { leaseKey, type OpenEntry } from '../../queue/keys.js';
 import { countConsecutiveLosses, MAX_LOST } from '../../queue/leases.js';
 import { isCulprit, isSuspect } from '../../queue/nodes/crashes.js';
 import { requiresOnDemand } from '../../queue/nodes/on-demand.js';
+import { awaitsService } from '../../queue/nodes/unserved.js';
 import { parseLease, parseTaskSpec } from '../../queue/parse.js';
 import { type Lease, type Run, type TaskSpec, taskKey } from '../../queue/task.js';
 import { callStore } from '../requests.js';
@@ -32,9 +33,11 @@ import { canSuspend } from '../running/suspend.js';
 import type { WorkerState } from '../state.js';
 import { log, scheduleIfFuture } from '../step.js';
 import { archiveTask } from './archive.js';
+import { findTasksAtRisk, withTasksAtRisk } from './at-risk.js';
 import { orderBySize } from './by-size.js';
 import { cacheableFolders, cachedDataShare } from './cached-data.js';
 import { claimTask, failUnrecoverableTask, freeSuspect } from './claim.js';
+import { isHolderLost } from './lost-holder.js';
 import { claimStatus, findSpec, forgetQueuedTask, recordObservedLease, selectAgainBy } from './observed.js';
 import { withoutBlockingTasks } from './oversized.js';
 import { KEYS_PER_PAGE, type ObservedLease, type QueueView } from './queue-state.js';
@@ -59,6 +62,8 @@ interface ShortlistedTask {
   readonly lease: Lease | null;
   /** The starving task ahead of this one, for which it must leave resources, or null if there is none. */
   readonly starving: TaskSpec | null;
+  /** True if the task's deadline is at risk: see at-risk.ts. */
+  readonly isAtRisk: boolean;
 }
 
 export function reconcileSelection(state: WorkerState): void {
@@ -77,12 +82,16 @@ export function reconcileSelection(state: WorkerState): void {
   const soonMs = after(queue.lastPollStartMs, timings.minPollMs);
   addReleasedTasks(state);
   queue.candidates = queue.candidates.filter(({ expiresMs }) => expiresMs > state.nowMs);
-  if (queue.candidates.length === 0) {
+  const atRisk = findTasksAtRisk(state);
+  if (queue.candidates.length === 0 && atRisk.entries.length + atRisk.unread.length === 0) {
     // A node that has used up its candidates polls again soon. After an empty poll, the backoff applies instead.
     if (queue.emptyPolls === 0) queue.nextPollMs = earliest(queue.nextPollMs, soonMs);
     return;
   }
-  const shortlist = buildShortlist(state, free);
+  for (const entry of atRisk.unread.slice(0, MAX_CONCURRENT_READS)) readSpec(state, entry);
+  if (atRisk.unread.length > 0) return;
+
+  const shortlist = buildShortlist(state, free, atRisk.entries);
   // A task that is still being read may be more urgent than those on the list.
   if (!shortlist.isWaitingForReads) claimShortlisted(state, withoutBlockingTasks(state, shortlist.tasks, free), free);
   // The room that the node's own line leaves may be needed for the lines of other nodes.
@@ -122,11 +131,11 @@ function addReleasedTasks(state: WorkerState): void {
  * Collects the first candidates that fit, in queue order, and starts the reads that are still needed. On the way, it
  * disposes of candidates that turn out to be finished or unrecoverable.
  */
-function buildShortlist(state: WorkerState, free: FreeResources): Shortlist {
+function buildShortlist(state: WorkerState, free: FreeResources, atRisk: readonly OpenEntry[]): Shortlist {
   const { queue } = state;
   // Among mixed sizes, the list must reach the small tasks that fill the gaps beside the large ones.
   const limit = state.role.hasMixedSizes
-    ? queue.candidates.length
+    ? queue.candidates.length + atRisk.length
     : Math.max(1, free.slots) + (anyTaskNeedsData(queue) ? LOOKAHEAD : 0);
   const tasks: ShortlistedTask[] = [];
   let unread = 0;
@@ -134,7 +143,8 @@ function buildShortlist(state: WorkerState, free: FreeResources): Shortlist {
   const bySize = state.role.hasMixedSizes ? orderBySize(state) : { ordered: [...queue.candidates], unread: [] };
   for (const { entry } of bySize.unread.slice(0, MAX_CONCURRENT_READS)) readSpec(state, entry);
   if (bySize.unread.length > 0) return { tasks, isWaitingForReads: true };
-  for (const { entry, isStarving } of bySize.ordered) {
+  const urgent = new Set(atRisk);
+  for (const { entry, isStarving } of withTasksAtRisk(state, bySize.ordered, atRisk)) {
     if (tasks.length + unread >= limit) break;
     const key = taskKey(entry);
     const status = claimStatus(state, key);
@@ -163,7 +173,8 @@ function buildShortlist(state: WorkerState, free: FreeResources): Shortlist {
       if (lease === null) unread++;
       if (lease === null || settleLosses(state, spec, status.observed, lease)) continue;
     }
-    if (!isOnDemandNode(state) && requiresOnDemand(spec, lease, lease?.state === 'held')) continue;
+    if (!isOnDemandNode(state) && requiresOnDemand(spec, lease, isHolderLost(state, lease))) continue;
+    if (awaitsService(lease, state.role.unservedLifeMs)) continue;
     if (!canSuspend(state, spec)) {
       log(state, 'debug', 'task-waits', { task: key, reason: 'This node cannot suspend tasks.' });
     } else if (needsOwnNode({ lease }) && !isEmptyNode(state)) {
@@ -173,7 +184,7 @@ function buildShortlist(state: WorkerState, free: FreeResources): Shortlist {
     } else if (!fits(spec, free)) {
       if (isStarving && starving === null && fitsOnEmptyNode(state, spec)) starving = spec;
     } else if (starving === null || fitsBeside(spec, free, starving)) {
-      tasks.push({ spec, lease, starving });
+      tasks.push({ spec, lease, starving, isAtRisk: urgent.has(entry) });
     }
   }
   return { tasks, isWaitingForReads: unread > 0 };
@@ -203,7 +214,8 @@ function anyTaskNeedsData({ specs, parts }: QueueView): boolean {
 function claimShortlisted(state: WorkerState, tasks: ShortlistedTask[], initiallyFree: FreeResources): void {
   const cachedShare = ({ spec }: ShortlistedTask): number => cachedDataShare(cacheableFolders(spec), state.cachedData);
   // The sort is stable, so tasks with equal shares stay in queue order. Among mixed sizes, the size matters more.
-  if (!state.role.hasMixedSizes) tasks.sort((a, b) => cachedShare(b) - cachedShare(a));
+  if (!state.role.hasMixedSizes && !tasks.some(({ isAtRisk }) => isAtRisk))
+    tasks.sort((a, b) => cachedShare(b) - cachedShare(a));
   // An empty node is rare, and may have been launched for the suspect, so only a more urgent task comes before that.
   const priority = Math.max(...tasks.map(({ spec }) => spec.priority));
   const comesFirst = (task: ShortlistedTask): number => Number(needsOwnNode(task) && task.spec.priority === priority);

@@ -6,12 +6,12 @@
  * Apart from S3's rounding to seconds, this never overestimates the age. If the holder has renewed the lease since the
  * listing, the ETag has changed, and a claim fails.
  */
+
 import { after, earliest, type MonoMs, monoMs } from '../../../time.js';
 import { arrayMemberSpec } from '../../queue/arrays/arrays.js';
 import type { OpenEntry } from '../../queue/keys.js';
 import { countConsecutiveLosses, MAX_LOST } from '../../queue/leases.js';
 import { runsAlone } from '../../queue/nodes/crashes.js';
-import { asPlacedNext } from '../../queue/nodes/on-demand.js';
 import { type Lease, taskKey } from '../../queue/task.js';
 import { renewalWaitMs } from '../outage/access.js';
 import { couldRun } from '../resources.js';
@@ -19,6 +19,7 @@ import { cpuWaitMs } from '../running/suspend.js';
 import type { WorkerState } from '../state.js';
 import { scheduleIfFuture } from '../step.js';
 import { failureBackoffMs, S3_CLOCK_RESOLUTION_MS } from '../timings.js';
+import { asPlacedHere } from './lost-holder.js';
 import type { ObservedLease, ObservedSpec, QueueView } from './queue-state.js';
 
 /**
@@ -106,7 +107,8 @@ export function findSpec(queue: QueueView, entry: OpenEntry): ObservedSpec | und
  */
 export function isForOtherNodes(state: WorkerState, entry: OpenEntry): boolean {
   const spec = findSpec(state.queue, entry)?.spec;
-  if (spec == null || couldRun(state, asPlacedNext(spec, observedLease(state.queue, taskKey(entry))))) return false;
+  if (spec == null || couldRun(state, asPlacedHere(state, spec, observedLease(state.queue, taskKey(entry)))))
+    return false;
   const status = claimStatus(state, taskKey(entry));
   const isLost =
     status.type === 'reclaimable' && (countConsecutiveLosses(status.lease) >= MAX_LOST || runsAlone(status.lease));

@@ -7,6 +7,7 @@
  * For a deadline, the policies of the simulator (core/deadline) decide. A policy never leaves a Spot node that works, so
  * a task on Spot is judged as if its node had just failed.
  */
+
 import { adaptive, PlanCache } from '../../../deadline/adaptive.js';
 import { type DeadlinePolicy, IDLE, ON_DEMAND, type Placement } from '../../../deadline/policy.js';
 import { uniformProgress } from '../../../deadline/rules.js';
@@ -22,6 +23,7 @@ import { workDoneMs } from '../running/program.js';
 import type { OwnedTask } from '../running/task-state.js';
 import type { WorkerState } from '../state.js';
 import { emit, executionId, log, scheduleIfFuture } from '../step.js';
+import { isAtRiskWhileWaiting } from './at-risk.js';
 import { readLease, readSpec } from './choose.js';
 import { claimStatus, findSpec, observedLease } from './observed.js';
 import { isWatcher } from './ranking.js';
@@ -29,7 +31,7 @@ import { isWatcher } from './ranking.js';
 /** The maximum number of tasks whose policies one node keeps. Any further task gets a new policy for each decision. */
 const MAX_POLICIES = 256;
 /** How many specs of waiting tasks one check may read to find out whether they have deadlines. */
-const MAX_READS_PER_CHECK = 4;
+const MAX_READS_PER_CHECK = 16;
 /** After these causes of a drain, the slot gets no further node for this node's tasks. */
 const WITHOUT_SUCCESSOR: readonly string[] = ['scale-in', 'surplus', 'superseded'];
 
@@ -60,7 +62,14 @@ function currentWish(state: WorkerState): OnDemandWish | null {
 function reconcileDeadlines(state: WorkerState): void {
   const { onDemand, timings, queue } = state;
   const hasDeadlines = [...state.tasks.values()].some(({ spec }) => spec.deadline !== null);
-  if (!hasDeadlines && onDemand.policies.size === 0 && !onDemand.isRequested && queue.entries.length === 0) return;
+  if (
+    !hasDeadlines &&
+    onDemand.policies.size === 0 &&
+    !onDemand.isRequested &&
+    !onDemand.hasTaskAtRisk &&
+    queue.entries.length === 0
+  )
+    return;
   const own = hasDeadlines ? occupyingTasks(state).filter(({ spec }) => spec.deadline !== null) : [];
   const inputs = `${state.role.lacksSpot} ${own.map(({ key, program }) => key + program)}`;
   if (inputs === onDemand.checkedInputs && scheduleIfFuture(state, onDemand.nextCheckMs)) return;
@@ -70,7 +79,9 @@ function reconcileDeadlines(state: WorkerState): void {
 
   for (const task of own) warnIfLate(state, task);
   onDemand.urgentHere = new Set(own.filter((task) => isUrgentHere(state, task)).map(({ key }) => key));
-  const waiting = waitingDeadlineTasks(state).filter((spec) => isUrgentWhileWaiting(state, spec));
+  const withDeadlines = waitingDeadlineTasks(state);
+  const waiting = withDeadlines.filter((spec) => isUrgentWhileWaiting(state, spec));
+  onDemand.hasTaskAtRisk = withDeadlines.some((spec) => isAtRiskWhileWaiting(state, spec));
   onDemand.urgentWaiting = waiting.length;
   for (const key of onDemand.policies.keys()) {
     if (!state.tasks.has(key) && !queue.waiting.has(key)) onDemand.policies.delete(key);

@@ -11,13 +11,14 @@ import { taskNeed } from '../../need.js';
 import type { OpenEntry } from '../../queue/keys.js';
 import { isSuspect, runsAlone } from '../../queue/nodes/crashes.js';
 import { isMovable } from '../../queue/nodes/movable.js';
-import { asPlacedNext, requiresOnDemand } from '../../queue/nodes/on-demand.js';
+import { requiresOnDemand } from '../../queue/nodes/on-demand.js';
 import { type Lease, type TaskSpec, taskKey } from '../../queue/task.js';
 import { acceptsTasks, couldRun, isAloneHere, totalResources } from '../resources.js';
 import { canSuspend } from '../running/suspend.js';
 import type { WorkerState } from '../state.js';
 import { scheduleIfFuture } from '../step.js';
 import { readLease, readSpec } from './choose.js';
+import { asPlacedHere } from './lost-holder.js';
 import { claimStatus, findSpec, observedLease } from './observed.js';
 import { isUrgentWhileWaiting } from './on-demand-request.js';
 import { needOf } from './oversized.js';
@@ -106,7 +107,7 @@ function collectDemand(state: WorkerState): TaskDemand | null {
     } else if (!canSuspend(state, spec)) {
       needingCriu.push(taskNeed(spec));
     } else {
-      const placed = asPlacedNext(spec, observedLease(queue, taskKey(entry)));
+      const placed = asPlacedHere(state, spec, observedLease(queue, taskKey(entry)));
       const isSmall = couldRun(state, placed);
       if (isSmall) small++;
       newestMs = Math.max(newestMs, entry.submittedMs);

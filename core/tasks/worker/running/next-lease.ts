@@ -7,6 +7,7 @@ import { instanceSize } from '../../../hardware/instance-sizes.js';
 import { NO_RESOURCES } from '../../../hardware/resources.js';
 import { shareOf } from '../../../sizes/fit.js';
 import type { WallMs } from '../../../time.js';
+import { SECOND_MS } from '../../../units.js';
 import { taskNeed } from '../../need.js';
 import {
   type AttemptEnd,
@@ -18,6 +19,7 @@ import {
 } from '../../queue/leases.js';
 import { crashesOf, isCulprit, loneCrashesOf } from '../../queue/nodes/crashes.js';
 import { requiresOnDemand, withLostNode } from '../../queue/nodes/on-demand.js';
+import { keptWorkMs, workedMs } from '../../queue/reports/worked.js';
 import {
   type Attempt,
   type Lease,
@@ -26,7 +28,9 @@ import {
   type TaskSpec,
   taskKey,
 } from '../../queue/task.js';
+import { isHolderLost } from '../queue/lost-holder.js';
 import type { WorkerOptions, WorkerState } from '../state.js';
+import { pausedTimeMs } from './program.js';
 import { withAbandonedWork } from './suspend.js';
 import type { OwnedTask } from './task-state.js';
 
@@ -59,7 +63,7 @@ export function claimedLease(
   const attempt = { ...newAttempt(state, spec, fencingToken), ...(isAlone && { isAlone }) };
   return {
     ...(previous ?? unclaimedLease(spec)),
-    ...(previous?.state === 'held' && withLostNode(spec, previous)),
+    ...(previous !== null && isHolderLost(state, previous) && withLostNode(spec, previous)),
     state: 'held',
     fencingToken,
     holder: state.options.identity.id,
@@ -77,7 +81,7 @@ export const freedLease = (
   previousRunMs: number | null,
 ): Lease => ({
   ...previous,
-  ...(previous.state === 'held' && withLostNode(spec, previous)),
+  ...(isHolderLost(state, previous) && withLostNode(spec, previous)),
   state: 'free',
   fencingToken: previous.fencingToken + 1,
   holder: null,
@@ -143,12 +147,24 @@ function withOwnExtras(state: WorkerState, lease: Lease, end: AttemptEnd | null)
     ...(canSave && { canSave }),
     ...(task && explainOnDemand(state, task, lease)),
     ...(task?.start && { start: task.start }),
+    ...(task && timesWithoutWork(state, task, lease)),
     ...(atRisk && { filesAtRisk: atRisk.files }),
     ...(restartReason && { restartReason: restartReason.slice(0, MAX_RESTART_REASON) }),
   };
   return withAbandonedWork(lease.attempts, task).map((attempt) =>
     attempt.fencingToken === fencingToken ? { ...attempt, ...extras } : attempt,
   );
+}
+
+/** The program of a task that a peer has handed over can start before its attempt does. */
+function timesWithoutWork(state: WorkerState, task: OwnedTask, lease: Lease): Pick<Attempt, 'setupMs' | 'pausedMs'> {
+  const { nowMs, wallMs } = state;
+  const attempt = lease.attempts.find(({ fencingToken }) => fencingToken === task.fencingToken);
+  const ageMs = wallMs - (attempt?.startedMs ?? wallMs);
+  const setupMs = Math.round(Math.min(ageMs - (nowMs - (task.startedMs ?? nowMs)), nowMs - task.addedMs));
+  const pausedMs = Math.round(pausedTimeMs(task, nowMs));
+  const hasSetup = setupMs >= SECOND_MS || (task.start?.totalMs ?? 0) >= SECOND_MS;
+  return { ...(hasSetup && { setupMs: Math.max(0, setupMs) }), ...(pausedMs > 0 && { pausedMs }) };
 }
 
 function explainOnDemand(
@@ -211,12 +227,9 @@ function closeLostAttempt(spec: TaskSpec, lease: Lease, runMs: number | null, wa
   // earlier work. Otherwise, hours from an earlier run would hide its loss.
   const earlierWorkMs = attempts
     .filter((attempt) => attempt !== lost && attempt.endedMs !== null)
-    .reduce(
-      (sum, attempt) => sum + Math.max(0, (attempt.endedMs ?? 0) - attempt.startedMs - attempt.redoneMs),
-      inheritedWorkMs(lease, spec),
-    );
+    .reduce((sum, attempt) => sum + keptWorkMs(attempt, wallMs), inheritedWorkMs(lease, spec));
   const savedMs = checkpoint?.fencingToken === fencingToken ? Math.max(0, checkpoint.doneMs - earlierWorkMs) : 0;
-  const redoneMs = Math.round(Math.max(0, endedMs - lost.startedMs - savedMs));
+  const redoneMs = Math.round(Math.max(0, workedMs(lost, endedMs) - savedMs));
   return closeAttempt(attempts, fencingToken, { end: 'lost', exitCode: null, redoneMs }, endedMs as WallMs);
 }
 

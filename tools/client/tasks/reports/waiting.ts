@@ -15,11 +15,12 @@ import { catalogOf, sizeOfSlot } from '../../../../core/sizes/node-sizes.js';
 import { slotsFailingToStart } from '../../../../core/slots/failed-attempts.js';
 import { inSlot, isHolder } from '../../../../core/slots/nodes.js';
 import { isOnDemandSlot } from '../../../../core/spec/on-demand.js';
-import { type Spec, slotsOf } from '../../../../core/spec/spec.js';
+import { runsOnlyTasks, type Spec, slotsOf } from '../../../../core/spec/spec.js';
 import type { Blockage } from '../../../../core/tasks/gates/blockage.js';
 import { plannedNeed } from '../../../../core/tasks/need.js';
 import { isSuspect, runsAlone } from '../../../../core/tasks/queue/nodes/crashes.js';
 import { asPlacedNext } from '../../../../core/tasks/queue/nodes/on-demand.js';
+import { awaitsService, unservedLifeMs } from '../../../../core/tasks/queue/nodes/unserved.js';
 import type { Lease, TaskSpec } from '../../../../core/tasks/queue/task.js';
 import { wallMs } from '../../../../core/time.js';
 import type { Session } from '../../account/session.js';
@@ -92,11 +93,26 @@ export interface QueuePosition {
   readonly ahead: number;
   readonly suspend?: WaitingTask['suspend'];
   readonly isSuspect?: WaitingTask['isSuspect'];
+  readonly lease?: Lease | null;
 }
 
 /** Returns why a task waits, from its place in the queue, its needs, and the state of the cluster. */
-export const explainWait = ({ spec, ...position }: QueuePosition, room: Room, facts: WaitFacts): WaitReason =>
-  whyWaiting({ ...position, need: spec && plannedNeed(spec), unfit: spec && whyUnfit(spec, facts.spec, room) }, facts);
+export function explainWait(
+  { spec, lease = null, ...position }: QueuePosition,
+  room: Room,
+  facts: WaitFacts,
+): WaitReason {
+  const task = { ...position, need: spec && plannedNeed(spec), unfit: spec && whyUnfit(spec, facts.spec, room) };
+  const hasUnservedSlot = !runsOnlyTasks(facts.spec) && facts.slots?.some(({ state }) => state !== 'serving') === true;
+  const isHeldBack = task.unfit === null && hasUnservedSlot && awaitsService(lease, unservedLifeMs(facts.spec.policy));
+  return isHeldBack ? AWAITS_SERVICE : whyWaiting(task, facts);
+}
+
+const AWAITS_SERVICE: WaitReason = {
+  kind: 'launch-failed',
+  text: 'It waits for room on a node whose service has started. Any other node is terminated after failover.taskWaitTime, and the task has already lost that much work. Repair the service, or raise that time.',
+  needsAction: true,
+};
 
 /**
  * Returns a reason if the task needs a feature that the cluster lacks, and otherwise null. After a rollback, the queue
@@ -137,6 +153,7 @@ export async function readWaitReason(
     suspend: suspendFacts(task, taskSpec),
     waitedMs,
     ahead,
+    lease: task.lease,
   };
   const reason = explainWait({ ...position, isSuspect: task.lease != null && isSuspect(task.lease) }, room, facts);
   return withLateness(reason, task, taskSpec, nowMs);

@@ -1,0 +1,71 @@
+/**
+ * Lets a waiting task whose deadline is at risk go first among the tasks of its priority, on whichever node has room next.
+ * A new On-Demand node may have been launched for such a task, so it takes that one before any other.
+ *
+ * A listing does not show deadlines. The watcher (ranking.ts) finds them a few at a time, and tells its peers through
+ * gossip. Only then, or on a new On-Demand node, does a worker read all waiting tasks before it claims one.
+ */
+import { MAX_PLANNED_TASKS } from '../../../scaling/demand.js';
+import { NEVER } from '../../../time.js';
+import type { OpenEntry } from '../../queue/keys.js';
+import { committedWorkMs } from '../../queue/leases.js';
+import { type TaskSpec, taskKey } from '../../queue/task.js';
+import { isOnDemandNode } from '../resources.js';
+import type { WorkerState } from '../state.js';
+import { findSpec, observedLease } from './observed.js';
+import { isUrgentWhileWaiting } from './on-demand-request.js';
+import type { ClaimCandidate } from './queue-state.js';
+
+/** True if the waiting task has used up half of its spare time, or if its policy asks for On-Demand. */
+export function isAtRiskWhileWaiting(state: WorkerState, spec: TaskSpec): boolean {
+  const { deadline, expectedMs, submittedMs } = spec;
+  if (deadline === null || expectedMs === null) return false;
+  const leftMs = expectedMs - committedWorkMs(observedLease(state.queue, taskKey(spec)), spec);
+  const spareMs = deadline.atMs - state.wallMs - leftMs;
+  return spareMs < (deadline.atMs - submittedMs - expectedMs) / 2 || isUrgentWhileWaiting(state, spec);
+}
+
+const isNewOnDemandNode = (state: WorkerState): boolean =>
+  isOnDemandNode(state) && state.counters.claims + state.counters.received === 0;
+
+export interface TasksAtRisk {
+  /** The earliest deadline comes first. */
+  readonly entries: readonly OpenEntry[];
+  /** The tasks that must be read before the list is complete. */
+  readonly unread: readonly OpenEntry[];
+}
+
+export function findTasksAtRisk(state: WorkerState): TasksAtRisk {
+  const { queue, peers, onDemand } = state;
+  const searches = isNewOnDemandNode(state) || onDemand.hasTaskAtRisk || peers.some((peer) => peer.seesTaskAtRisk);
+  const found: { readonly entry: OpenEntry; readonly atMs: number }[] = [];
+  const unread: OpenEntry[] = [];
+  let waiting = 0;
+  // Without a search, a large queue must not cost a look at each task in each selection.
+  for (const entry of searches ? queue.entries : queue.entries.slice(0, UNSEARCHED_TASKS)) {
+    if (!queue.waiting.has(taskKey(entry)) || state.tasks.has(taskKey(entry))) continue;
+    if (++waiting > MAX_PLANNED_TASKS) break;
+    const observed = findSpec(queue, entry);
+    const atMs = observed?.spec?.deadline?.atMs;
+    if (observed === undefined && searches) unread.push(entry);
+    else if (observed?.spec && atMs !== undefined && isAtRiskWhileWaiting(state, observed.spec))
+      found.push({ entry, atMs });
+  }
+  return { entries: found.sort((a, b) => a.atMs - b.atMs).map(({ entry }) => entry), unread };
+}
+
+const UNSEARCHED_TASKS = 64;
+
+/** Puts these tasks before the other candidates of their priority, even if they are in the lines of other nodes. */
+export function withTasksAtRisk(
+  state: WorkerState,
+  candidates: readonly ClaimCandidate[],
+  entries: readonly OpenEntry[],
+): readonly ClaimCandidate[] {
+  if (entries.length === 0) return candidates;
+  const starving = new Set(candidates.flatMap(({ entry, isStarving }) => (isStarving ? taskKey(entry) : [])));
+  const first = entries.map((entry) => ({ entry, expiresMs: NEVER, isStarving: starving.has(taskKey(entry)) }));
+  const keys = new Set(entries.map(taskKey));
+  const all = [...first, ...candidates.filter(({ entry }) => !keys.has(taskKey(entry)))];
+  return isNewOnDemandNode(state) ? all : all.sort((a, b) => b.entry.priority - a.entry.priority);
+}

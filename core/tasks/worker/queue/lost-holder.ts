@@ -1,0 +1,18 @@
+/** Tells a lost node from one that has only failed to reach S3, for `--on-demand-after`: see queue/nodes/on-demand.ts. */
+import { asPlaced } from '../../queue/nodes/on-demand.js';
+import type { Lease, TaskSpec } from '../../queue/task.js';
+import type { WorkerState } from '../state.js';
+
+/**
+ * True if the holder of this expired or free lease has gone, or is going, without freeing it. A holder that stays in the
+ * cluster has neither failed nor had a notice. On this node, a restart of the agent counts as a failure.
+ */
+export function isHolderLost({ options, peers, losses }: WorkerState, lease: Lease | null): boolean {
+  if (lease?.state !== 'held') return false;
+  if (lease.holder === options.identity.id) return (lease.attempts.at(-1)?.startedMs ?? 0) < losses.agentStartedMs;
+  return !peers.some(({ id, leaving }) => id === lease.holder && !leaving);
+}
+
+/** Returns the spec of a waiting task as this node must place it. */
+export const asPlacedHere = (state: WorkerState, spec: TaskSpec, lease: Lease | null): TaskSpec =>
+  spec.onDemandAfter ? asPlaced(spec, lease, isHolderLost(state, lease)) : spec;
