@@ -1,6 +1,8 @@
 /** Plays random stories or story files, for example `npm run dst -- --seeds 1000 --from 1`. See README.md. */
+
 import { readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
+import type { World } from './world/world.js';
 import '../strict.js';
 import { Coverage } from './coverage.js';
 import type { Story } from './story/play.js';
@@ -15,6 +17,7 @@ const USAGE = `Usage: npm run dst -- [options] [story files]
   --trace           the same, with the logs of nodes and functions
   --brief           print one line for each failed seed, and do not shorten its story
   --coverage        list the branches of the decisions that fewer than five stories take
+  --combinations    list the pairs of features, and of a feature and a fault, that none of the seeds has
   --rewrite         correct the values of the lines "expect FACT = VALUE" in the files
   --help            show this text
 `;
@@ -33,6 +36,7 @@ function parseFlags(args: readonly string[]) {
         trace: { type: 'boolean', default: false },
         brief: { type: 'boolean', default: false },
         coverage: { type: 'boolean', default: false },
+        combinations: { type: 'boolean', default: false },
         rewrite: { type: 'boolean', default: false },
         help: { type: 'boolean', default: false },
       },
@@ -62,36 +66,61 @@ if (!Number.isSafeInteger(count) || count < 1 || !Number.isSafeInteger(from)) {
 const coverage = values.coverage ? new Coverage() : null;
 await coverage?.start(() => import('./story/play.js'));
 const { play, StoryFailure, storiesIn, storyText } = await import('./story/play.js');
-const { generate } = await import('./story/generate.js');
+const { playSeed, storiesOf } = await import('./story/pairs.js');
+const { missingCombinations } = await import('./story/combinations.js');
 const { weekendStory } = await import('./story/generate-weekends.js');
 const { shrink } = await import('./story/shrink.js');
+if (values.combinations) {
+  say(missingCombinations(from, from + count - 1).join('\n') || 'The seeds have all pairs.');
+  process.exit(0);
+}
+
 const totals = { passed: 0, failed: 0, steps: 0, minutes: 0 };
 /** Only the first failure of each kind is shortened and printed in full. */
 const kinds = new Map<string, number>();
 
+function show(story: Story, { queue, timeline, nodes, checks }: World): void {
+  if (values.weekends) {
+    const cost = [...nodes.values()].reduce((sum, node) => sum + node.costUntil(queue.nowMs), 0);
+    say(`${story.title}: at most ${checks.limits.peak} nodes at once, ${nodes.size} launches, $${cost.toFixed(2)}`);
+  }
+  totals.steps += queue.steps;
+  totals.minutes += queue.nowMs / 60_000;
+  if (values.show || values.trace) say(`${storyText(story)}\n\n${timeline.map((line) => `# ${line}\n`).join('')}`);
+}
+
+async function report(error: unknown, seed?: number): Promise<void> {
+  if (!(error instanceof StoryFailure)) throw error;
+  totals.failed++;
+  const { story, kind } = error;
+  const isKnown = files.length === 0 && kinds.has(kind);
+  kinds.set(kind, (kinds.get(kind) ?? 0) + 1);
+  const name = seed === undefined ? story.title : `${story.title}, seed ${seed}`;
+  // The difference between two stories shows only if both are played.
+  const staysWhole = values.trace || values.show || values.weekends || /^Expectation|with the added/.test(kind);
+  if (values.brief || values.coverage || isKnown) say(`${name}: ${error.problem}`);
+  else say(`${name}: ${(staysWhole ? error : await shrink(story, error)).message}\n`);
+  if (values.trace && error.cause instanceof Error) say(`${error.cause.stack}`);
+}
+
 async function run(story: Story, options: Parameters<typeof play>[1]): Promise<void> {
   try {
-    const { queue, timeline, nodes, checks } = await play(story, { ...options, trace: values.trace });
-    if (values.weekends) {
-      const cost = [...nodes.values()].reduce((sum, node) => sum + node.costUntil(queue.nowMs), 0);
-      say(`${story.title}: at most ${checks.limits.peak} nodes at once, ${nodes.size} launches, $${cost.toFixed(2)}`);
-    }
+    show(story, await play(story, { ...options, trace: values.trace }));
     totals.passed++;
-    totals.steps += queue.steps;
-    totals.minutes += queue.nowMs / 60_000;
-    if (values.show || values.trace) say(`${storyText(story)}\n\n${timeline.map((line) => `# ${line}\n`).join('')}`);
   } catch (error) {
-    if (!(error instanceof StoryFailure)) throw error;
-    totals.failed++;
-    const isKnown = files.length === 0 && kinds.has(error.kind);
-    kinds.set(error.kind, (kinds.get(error.kind) ?? 0) + 1);
-    const name = options?.seed === undefined ? story.title : `${story.title}, seed ${options.seed}`;
-    if (values.brief || values.coverage || isKnown) say(`${name}: ${error.problem}`);
-    else
-      say(
-        `${name}: ${(values.trace || values.show || values.weekends || error.kind.startsWith('Expectation') ? error : await shrink(story, error)).message}\n`,
-      );
-    if (values.trace && error.cause instanceof Error) say(`${error.cause.stack}`);
+    await report(error, options?.seed);
+  }
+  await coverage?.count();
+}
+
+async function runSeed(seed: number): Promise<void> {
+  try {
+    const { worlds, excused } = await playSeed(seed, { trace: values.trace });
+    for (const [index, story] of storiesOf(seed).entries()) show(story, worlds[index] as World);
+    if (!values.brief) for (const text of excused) say(`seed ${seed} passes, although in its second story ${text}`);
+    totals.passed++;
+  } catch (error) {
+    await report(error);
   }
   await coverage?.count();
 }
@@ -105,7 +134,7 @@ function rewriteIn(file: string, { title }: Story, line: string, corrected: stri
 
 const cpuBefore = process.cpuUsage();
 for (let seed = from; seed < from + count; seed++) {
-  if (files.length === 0) await run(values.weekends ? weekendStory(seed) : generate(seed), {});
+  if (files.length === 0) await (values.weekends ? run(weekendStory(seed), {}) : runSeed(seed));
   for (const file of files) {
     for (const story of storiesIn(readFileSync(file, 'utf8')).filter(({ title }) => title.includes(values.only))) {
       await run(story, {

@@ -1,20 +1,25 @@
 import { describe, expect, it } from 'vitest';
 import { isPlayed } from '../campaign.js';
-import { generate } from './story/generate.js';
+import { missingCombinations } from './story/combinations.js';
+import { playSeed } from './story/pairs.js';
 import { play, StoryFailure, storiesIn } from './story/play.js';
 import { shrink } from './story/shrink.js';
 
-const SEEDS = 200;
-const BATCH = 10;
+const SEEDS = 128;
+const BATCH = 8;
 
 /** A failure prints its story. For a shorter one, run `npm run dst -- --from SEED --seeds 1`. */
 describe('random stories', () => {
   for (let first = 1; first <= SEEDS; first += BATCH) {
     if (!isPlayed((first - 1) / BATCH, SEEDS / BATCH)) continue;
     it(`seeds ${first} to ${first + BATCH - 1}`, async () => {
-      for (let seed = first; seed < first + BATCH; seed++) await play(generate(seed));
+      for (let seed = first; seed < first + BATCH; seed++) await playSeed(seed);
     });
   }
+});
+
+it('the seeds of the sabotages combine each feature with each other one, and with each fault', () => {
+  expect(missingCombinations(1, 300)).toEqual([]);
 });
 
 it('a story runs in the same way each time', async () => {

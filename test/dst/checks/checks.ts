@@ -12,10 +12,12 @@
  * Every ten seconds, they list what is not as it should be. A run ends when each entry of that list has a cause in the
  * world (causes.ts) that the status names.
  */
+
 import type { NodeEffect } from '../../../core/node/port.js';
 import type { ReleaseRecord } from '../../../core/release/record.js';
 import type { SizeRecord } from '../../../core/scaling/size.js';
 import { slotsOf } from '../../../core/spec/spec.js';
+import type { WorkerEffect } from '../../../core/tasks/worker/port.js';
 import { HOUR_MS, MINUTE_MS } from '../../../core/units.js';
 import type { Issue } from '../../../tools/client/view/view.js';
 import { timeText } from '../story/words.js';
@@ -27,6 +29,8 @@ import type { World } from '../world/world.js';
 import { type Bounds, boundsOf, callsPerMinute, launchesPerSlotAndHour } from './bounds.js';
 import { CanaryChecks } from './canaries.js';
 import type { Concern } from './concern.js';
+import { DeadlineChecks } from './deadlines.js';
+import { runs } from './deployments.js';
 import { Disturbances } from './disturbances.js';
 import { EventChecks } from './events.js';
 import { GrowthChecks } from './growth.js';
@@ -50,6 +54,7 @@ import { taskConcerns } from './task-concerns.js';
 import { VerdictChecks } from './verdicts.js';
 import { VersionChecks } from './versions.js';
 import { Violation } from './violation.js';
+import { WorkChecks } from './work.js';
 
 const INTERVAL_MS = 10_000;
 const STATUS_INTERVAL_MS = 2 * MINUTE_MS;
@@ -75,6 +80,8 @@ export class Checks {
   readonly outages: OutageChecks;
   readonly launches: LaunchChecks;
   readonly onDemand: OnDemandChecks;
+  readonly deadlines: DeadlineChecks;
+  readonly work: WorkChecks;
   readonly limits: LimitChecks;
   readonly surge: SurgeChecks;
   readonly canaries: CanaryChecks;
@@ -118,6 +125,8 @@ export class Checks {
     this.disturbances = new Disturbances(world.queue);
     this.launches = new LaunchChecks(world);
     this.onDemand = new OnDemandChecks(world);
+    this.deadlines = new DeadlineChecks(world);
+    this.work = new WorkChecks(world);
     this.limits = new LimitChecks(world);
     this.#growth = new GrowthChecks(world);
     this.canaries = new CanaryChecks(world);
@@ -139,7 +148,28 @@ export class Checks {
     this.nodes.onEffect(machine, effect);
     if (effect.type !== 'log') return;
     this.patience.onLog(machine, effect.code);
-    if (effect.code === 'leaving') this.canaries.onLeaving(machine.node);
+    if (effect.code !== 'leaving') return;
+    this.canaries.onLeaving(machine.node);
+    this.work.onLeaving(machine.node);
+  }
+
+  onWorkerEffect({ node }: Machine, effect: WorkerEffect): void {
+    if (effect.type === 'log' && effect.code === 'task-time-limit') this.work.onTimeLimit(String(effect.fields.task));
+    if (effect.type !== 'run-task') return;
+    this.deadlines.onStart(node, effect.spec.id);
+    this.work.onStart(effect.spec.id);
+  }
+
+  /** True if the last deployment returns to a version that had served, and a node has been launched for that. */
+  get hasRollbackBegun(): boolean {
+    const { stack, nodes, spec } = this.#world;
+    const [before, last] = [stack.history.at(-2), stack.history.at(-1)];
+    if (before === undefined || last === undefined || !(last.isRollback || this.rollouts.isRollingBack)) return false;
+    const own = [...nodes.values()].filter((node) => runs(node, spec));
+    const hadWorked = own.some(
+      ({ firstServedMs }) => (firstServedMs ?? Number.POSITIVE_INFINITY) < before.startedMs - 2 * MINUTE_MS,
+    );
+    return this.hasKeptRecords && hadWorked && own.some(({ launchedMs }) => launchedMs > last.startedMs);
   }
 
   onTaskObject(by: string, key: string, before: StoredObject | null, after: StoredObject | null): void {
@@ -160,6 +190,7 @@ export class Checks {
     this.nodes.everySecond();
     this.outages.everySecond();
     this.onDemand.everySecond();
+    this.work.everySecond();
     this.rollouts.everySecond();
     this.events.everySecond();
   }
@@ -264,6 +295,7 @@ export class Checks {
     const world = this.#world;
     const { nowMs } = world.queue;
     this.versions.check();
+    this.deadlines.check();
     this.surge.observe();
     this.launches.observe();
     this.limits.observe();
@@ -285,6 +317,7 @@ export class Checks {
       ...this.verdicts.concerns(),
       ...this.reconciler.concerns(),
       ...this.limits.concerns(),
+      ...this.deadlines.concerns(),
       ...this.events.concerns(),
     ];
     const keyOf = ({ check, text, progress }: Concern): string => `${check}: ${text} ${progress ?? ''}`;

@@ -22,6 +22,8 @@ const hasDeadlines = ({ tasks }: World): boolean => [...tasks.all.values()].some
 export class LaunchChecks {
   /** True once any pool has lacked On-Demand capacity or quota. */
   hasRefusedOnDemand = false;
+  /** The same for Spot. */
+  hasRefusedSpot = false;
   readonly #world: World;
   /** The last time at which a working Spot node could not have started in each pool. */
   readonly #closedMs = new Map<string, number>();
@@ -35,6 +37,7 @@ export class LaunchChecks {
     const world = this.#world;
     const open = workingPools(world).filter((pool) => hasCapacity(world, pool, 'spot', world.live));
     for (const pool of world.spec.launch.pools) {
+      this.hasRefusedSpot ||= !open.includes(pool);
       this.hasRefusedOnDemand ||= !hasCapacity(world, pool, 'on-demand', world.live);
       // A deployment that adds a pool must prove it first.
       const isNew = world.deployments.some(
@@ -51,7 +54,8 @@ export class LaunchChecks {
     if (node.record.lifecycle === 'spot' && this.#world.setup.hasWeb) this.#checkPlace(node);
   }
 
-  #checkPrice({ name, slot, record, launchedBy }: Node): void {
+  #checkPrice(node: Node): void {
+    const { name, slot, record, launchedBy } = node;
     const world = this.#world;
     const { onDemandBase = 0, onDemandAfter } = world.spec.launch;
     const mustBeOnDemand = slot < onDemandBase || isAllBase(world) || onDemandAfter === 0;
@@ -59,7 +63,10 @@ export class LaunchChecks {
       throw new Violation('Redundancy', `${name} is a Spot node, but its slot must be On-Demand`);
     const isPressed = world.queue.nowMs - world.checks.disturbances.pressedUntilMs < RECENT_MS;
     if (mustBeOnDemand || isPressed || record.lifecycle === 'spot') return;
-    if (world.checks.onDemand.hasReason && (onDemandAfter !== null || hasDeadlines(world))) return;
+    if (world.checks.onDemand.hasReason && (onDemandAfter !== null || hasDeadlines(world))) {
+      if (onDemandAfter === null || !this.hasRefusedSpot) world.checks.onDemand.onLaunchForTask(node);
+      return;
+    }
     if (onDemandAfter === null)
       throw new Violation('No waste', `${name} is On-Demand in a cluster without that fallback`);
     // The next trial of a version goes to a zone in which it has not failed, even if only On-Demand is left there.

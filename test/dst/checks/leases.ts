@@ -99,6 +99,8 @@ export class LeaseChecks {
 
   /** Lost nodes and requests must not use up the retries of a task. */
   #mayFail(lease: Lease): boolean {
+    // work.ts judges the time limit.
+    if (this.#world.checks.work.reachedLimit.has(`${lease.id}.${lease.run}`)) return true;
     const { all } = this.#world.tasks;
     const spec = all.get(lease.id)?.spec;
     if (spec === undefined) return true;

@@ -1,10 +1,12 @@
 /** What a cluster may launch and cost while its nodes fail: see "Limits on the bill" in docs/scaling.md. */
+
 import { TAG } from '../../../core/cloud/tags.js';
 import { DAY_MS, MINUTE_MS } from '../../../core/units.js';
 import * as current from '../../formats/core.js';
 import { type Node, names } from '../world/node.js';
 import type { World } from '../world/world.js';
 import type { Concern } from './concern.js';
+import { hasCapacity, isPausedNow, workingPools } from './supply.js';
 import { Violation } from './violation.js';
 
 /** A caller may follow a limit for this long after a user has lowered it, and may know of an interruption for as long. */
@@ -55,6 +57,15 @@ export class LimitChecks {
     const isBeside = (other: Node): boolean => other !== node && other.record.tags[TAG.slot] === String(node.slot);
     if (!counted.some(isBeside) || [...nodes.values()].some(isReclaimed)) return;
     const isFix = TAG.trial in node.record.tags && nodes.get(node.launchedBy)?.lastIllMs != null;
+    // One repair at a time may exceed the limit.
+    const isInRepair = (other: Node): boolean =>
+      other.isIll &&
+      other.hasBeenWell &&
+      counted.some((next) => next.launchedBy === other.id && next.slot === other.slot);
+    const launcher = nodes.get(node.launchedBy);
+    const isRepair = launcher?.slot === node.slot && launcher.lastIllMs !== null;
+    if (isRepair && !counted.some((other) => other.slot !== node.slot && slots.has(other.slot) && isInRepair(other)))
+      return;
     const all = isFix ? counted.filter(({ slot }) => slots.has(slot)) : counted;
     this.observe();
     const knownMs = (queue.nowMs - checks.disturbances.lastBlindMs < STALE_MS ? 0 : queue.nowMs) - STALE_MS;
@@ -108,8 +119,25 @@ export class LimitChecks {
     this.#day = { startMs: queue.nowMs, samples: 0, paid: 0, allowed: 0 };
   }
 
+  /** The limit on launches does not hold up the repair of the only sick node. */
+  *#blockedRepair(): Iterable<Concern> {
+    const world = this.#world;
+    const { live, spec, slots } = world;
+    const [sick, ...others] = live.filter(({ isIll }) => isIll);
+    if (sick?.machine?.illness !== 'lasting' || others.length > 0 || !sick.hasBeenWell || !sick.isStaying) return;
+    const isAtLimit = live.length >= 2 * (spec.scaling?.max ?? spec.desired);
+    const isAlone = slots.has(sick.slot) && live.filter(({ slot }) => slot === sick.slot).length === 1;
+    const open = workingPools(world).filter((pool) => hasCapacity(world, pool, sick.record.lifecycle, live));
+    if (!isAtLimit || !isAlone || !spec.policy.repair || isPausedNow(world) || open.length < spec.launch.pools.length)
+      return;
+    // A restart comes first, and gets the boot timeout.
+    const boundMs = spec.policy.bootTimeoutMs + 6 * MINUTE_MS;
+    yield { check: 'Progress', text: 'the limit on launches blocks a repair', progress: world.nodes.size, boundMs };
+  }
+
   /** The operator hears about nodes that cannot be removed. */
   *concerns(): Iterable<Concern> {
+    yield* this.#blockedRepair();
     const { cloud, functions, setup } = this.#world;
     if (cloud.refusedTerminations.size === 0 || functions.published.some((id) => id.includes('termination-refused')))
       return;

@@ -44,6 +44,10 @@ export class OutageChecks {
     this.#world = world;
   }
 
+  get troubleMs(): number {
+    return this.#troubleMs;
+  }
+
   everySecond(): void {
     const { setup, cloud, queue, machines } = this.#world;
     if (setup.maxTasks === 0) return;

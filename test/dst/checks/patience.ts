@@ -58,7 +58,11 @@ export class PatienceChecks {
     const { queue, spec } = this.#world;
     const [before, rollout] = [this.#record?.rollout, record?.rollout];
     this.#record = record;
-    this.#firstFailureMs = rollout?.failures.length ? (this.#firstFailureMs ?? queue.nowMs) : null;
+    // A workload that was down before the rollout began has not failed in its bake time.
+    const isNew = ({ instanceId, count }: { instanceId: string; count: number }): boolean =>
+      count > 0 ||
+      (this.#world.nodes.get(instanceId)?.firstIllMs ?? queue.nowMs) >= queue.nowMs - spec.policy.bootTimeoutMs;
+    this.#firstFailureMs = rollout?.failures.some(isNew) ? (this.#firstFailureMs ?? queue.nowMs) : null;
     if (rollout?.result !== 'baked' || before === undefined || before.result !== undefined) return;
     const { alarms = [], bakeTimeMs = 0 } = spec.deployment ?? {};
     if (alarms.length > 0 && !rollout.isFirst && queue.nowMs - this.#alarmsReadableMs > 2 * MINUTE_MS + bakeTimeMs)

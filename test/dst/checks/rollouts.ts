@@ -170,6 +170,8 @@ export class RolloutChecks {
   onResponse(deployment: Deployment, { status, reason }: StackResponse): void {
     const { spec } = deployment;
     const { checks, alarms, nodes } = this.#world;
+    if (reason.includes('removed slots') && this.#world.live.every(({ slot }) => this.#world.slots.has(slot)))
+      throw new Violation('No silence', 'a deployment blames removed slots, although none has a node');
     if (status === 'FAILED' || !checks.hasKeptRecords) return;
     if (this.#failedDeployments.has(deployment) && checks.disturbances.lastBlindMs < this.#nowMs - REACTION_MS)
       throw new Violation('No harm', 'a deployment succeeds although its rollout has failed');
@@ -255,7 +257,7 @@ export class RolloutChecks {
     }
     const isCalm = updated.every(({ isIll, isStaying, record }) => !isIll && isStaying && this.#isInSpec(record));
     if (isCalm && world.servingSlots === world.slots.size && !hasFlaw(spec, 'crashes')) {
-      const boundMs = (spec.deployment?.bakeTimeMs ?? 0) + specPollMs + 4 * REACTION_MS;
+      const boundMs = (spec.deployment?.bakeTimeMs ?? 0) + (spec.policy.trialMs ?? 0) + specPollMs + 4 * REACTION_MS;
       yield { check: 'Progress', text: 'the bake time does not end', progress: world.nodes.size, boundMs };
     }
   }

@@ -49,6 +49,13 @@ function isTrue({ kind, text, nodes }: Issue, world: World): boolean {
         ({ name, untilMs }) => text.includes(name) && (untilMs === null || isRecent(untilMs)),
       );
     }
+    case 'stuck-boot': {
+      // The manual gives the reconciler 25 minutes to terminate a failed node.
+      const limitMs = spec.policy.bootTimeoutMs + 30 * MINUTE_MS;
+      const isKept = (node?: Node): boolean =>
+        node?.hasRunTask === true && node.endedMs === null && world.queue.nowMs - node.launchedMs > limitMs;
+      return !/After \S+, the cluster replaces it/.test(text) || !nodes.some((id) => isKept(world.nodes.get(id)));
+    }
     case 'crash-loop':
     case 'repair':
       return nodes.every((id) => world.nodes.get(id)?.lastIllMs != null || checks.disturbances.lastBlindMs >= 0);

@@ -43,7 +43,7 @@ export function* taskConcerns(situation: Situation): Iterable<Concern> {
 }
 
 /** @param diskGiB that of a running node. A new one can have up to the limit. */
-function fits(spec: TaskSpec, instanceType: string, { setup }: World, diskGiB = setup.maxDiskGiB ?? 0): boolean {
+export function fits(spec: TaskSpec, instanceType: string, { setup }: World, diskGiB = setup.maxDiskGiB ?? 0): boolean {
   const { cpus, memoryMiB, devices } = capacityOf(instanceType, setup);
   const request = taskNeed(spec);
   const hasGpus = !needsGpu(request) || (devices.length > 0 && assignDevices(request, devices) !== null);

@@ -32,7 +32,15 @@ export const LIMIT_SABOTAGES: readonly Sabotage[] = [
     file: 'core/slots/launch-limit.ts',
     from: 'LIMIT_FACTOR = 2',
     to: 'LIMIT_FACTOR = 3',
-    hint: /stands in for it/,
+    hint: /warned during a scale-in/,
+  },
+  {
+    name: 'the launch limit ignores vCPUs',
+    breaks: 'scaling.md: no launch brings the cluster above twice its vCPUs',
+    file: 'core/slots/launch-limit.ts',
+    from: 'room.nodes >= 0 && room.vCpus >= 0',
+    to: 'room.nodes >= 0',
+    hint: /scale vcpus=/,
   },
   {
     name: 'launches at the same time do not count each other',

@@ -10,14 +10,13 @@ register('./loader.mjs', import.meta.url, { data: { ...sabotage, url } });
 
 // The product must load after the hook. Its own invariants stay as lenient as on a node, so only the checks can fail.
 const { Violation } = await import('../checks/violation.js');
-const { generate } = await import('../story/generate.js');
-const { failureOf } = await import('../story/shrink.js');
+const { failureOfSeed, storiesOf } = await import('../story/pairs.js');
 
 const all = Array.from({ length: Number(seeds) }, (_, index) => index + 1);
-const likely = all.filter((seed) => sabotage.hint?.test(generate(seed).lines.join('\n')));
+const likely = all.filter((seed) => storiesOf(seed).some(({ lines }) => sabotage.hint?.test(lines.join('\n'))));
 
 for (const seed of new Set([...likely, ...all])) {
-  const failure = await failureOf(generate(seed));
+  const failure = await failureOfSeed(seed);
   if (failure === null) continue;
   // A sabotage that makes the product throw proves nothing about the checks.
   if (!(failure.cause instanceof Violation)) throw failure;

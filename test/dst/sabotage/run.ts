@@ -4,8 +4,7 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { messageOf } from '../../../core/text/error-message.js';
-import { generate } from '../story/generate.js';
-import { failureOf } from '../story/shrink.js';
+import { failureOfSeed } from '../story/pairs.js';
 import { SABOTAGES } from './catalog.js';
 import type { Sabotage } from './sabotage.js';
 
@@ -17,7 +16,7 @@ async function catchIn({ name, breaks }: Sabotage): Promise<string> {
   const { stdout } = await promisify(execFile)(process.execPath, args);
   if (stdout === '') throw new Error(`${SEEDS} seeds pass, although it breaks docs/${breaks}.`);
   const { seed, problem } = JSON.parse(stdout) as { seed: number; problem: string };
-  if ((await failureOf(generate(seed))) !== null) throw new Error(`Seed ${seed} also fails without the sabotage.`);
+  if ((await failureOfSeed(seed)) !== null) throw new Error(`Seed ${seed} also fails without the sabotage.`);
   return `seed ${seed}, ${problem}`;
 }
 

@@ -6,8 +6,9 @@ import { UNVERIFIED_BEHAVIOR } from '../../../aws/behavior.js';
 import { MINUTE_MS } from '../../../core/units.js';
 import { Dice, words } from './dice.js';
 import { calmStory } from './generate-calm.js';
+import { mixedStory } from './generate-mixed.js';
 import { narrowStory } from './generate-narrow.js';
-import { deadlineStory, withOnDemand } from './generate-on-demand.js';
+import { withOnDemand } from './generate-on-demand.js';
 import { optionsLine } from './generate-options.js';
 import { phaseStory } from './generate-phases.js';
 import { withPreparations } from './generate-preparations.js';
@@ -39,10 +40,14 @@ const GROUPS: readonly (readonly string[])[] = [
   ['scale', 'load', 'pause', 'avoid-zone', 'drain', 'replace', 'cancel', 'retry'],
 ];
 
-export const generate = (seed: number): Story => withPreparations(seed, storyOf(seed));
+/** One seed in this many has only the stories of generate-mixed.ts. */
+const MIXED_PERIOD = 24;
+
+export const generate = (seed: number): Story =>
+  seed % MIXED_PERIOD === 4 && narrowStory(seed) === null ? mixedStory(seed) : withPreparations(seed, storyOf(seed));
 
 function storyOf(seed: number): Story {
-  const narrow = calmStory(seed) ?? phaseStory(seed) ?? narrowStory(seed) ?? deadlineStory(seed);
+  const narrow = calmStory(seed) ?? phaseStory(seed) ?? narrowStory(seed);
   if (narrow !== null) return narrow;
   const dice = new Dice(seed);
   const hasTasks = dice.chance(0.5);

@@ -78,7 +78,7 @@ export const OPERATOR: Commands = {
     if (former !== undefined)
       world.stack.update(former, former.launch.templateDigest !== world.spec.launch.templateDigest);
   },
-  /** `nodes=` sets the size, for a cluster that scales only with `for=`. `min=` and `max=` set its limits. */
+  /** `nodes=` sets the size, for a cluster that scales only with `for=`. `min=`, `max=`, and `vcpus=` set its limits. */
   scale(call) {
     const { world, words } = call;
     const { scaling } = world.spec;
@@ -91,7 +91,8 @@ export const OPERATOR: Commands = {
     const min = Math.min(max, words.number('min') ?? scaling.min);
     const untilMs = after(world.context().wallMs, words.time('for') ?? 0);
     const pin = desired === undefined ? {} : { pin: { desired: Math.max(min, Math.min(max, desired)), untilMs } };
-    command(world, { scaling: { ...scaling, min, max, ...pin } });
+    const totalVCpuMax = words.number('vcpus');
+    command(world, { scaling: { ...scaling, min, max, ...pin, ...(totalVCpuMax && { totalVCpuMax }) } });
     endLater(call, () => {});
   },
   /** A deployment gives a cluster that scales its present size as a fixed one. With `for=`, a later one lets it scale again. */
@@ -229,6 +230,7 @@ function taskLine(words: Words): object {
     onDemandAfter: words.number('on-demand-after'),
     priority: words.number('priority'),
     retries: words.number('retries'),
+    timeLimit: seconds(words.time('time-limit')),
     stopTimeout: seconds(words.time('stop-timeout')),
   };
   return JSON.parse(JSON.stringify(line));

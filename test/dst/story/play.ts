@@ -57,12 +57,14 @@ export class StoryFailure extends Error {
   /** Failures of one kind have the same text here. */
   readonly kind: string;
   readonly problem: string;
+  readonly story: Story;
 
   constructor(story: Story, world: World, cause: unknown) {
     const problem = `At ${timeText(world.queue.nowMs)}: ${messageOf(cause)}`;
     const timeline = world.timeline.map((line) => `# ${line}`).join('\n');
     super(`${problem}\n\n${storyText(story)}\n\n${timeline}`, { cause });
     this.problem = problem;
+    this.story = story;
     this.kind = cause instanceof Violation ? cause.kind : messageOf(cause);
   }
 }

@@ -92,6 +92,7 @@ export class Worker {
   deliver(event: WorkerEvent): void {
     const { effects } = this.#release.stepWorker(this.state, event, this.#machine.context());
     for (const original of effects) {
+      this.#world.checks.onWorkerEffect(this.#machine, original);
       for (const effect of this.#world.onWorkerEffect(this.#machine, original)) this.#carryOut(effect);
     }
     const { nowMs } = this.#world.queue;

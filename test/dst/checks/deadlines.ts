@@ -1,0 +1,141 @@
+/** A deadline is met, unless one of the conditions of "Finish a job by a deadline" in docs/hardware.md applies. */
+import { MINUTE_MS } from '../../../core/units.js';
+import type { Node } from '../world/node.js';
+import { behaviorOf, neverSaves } from '../world/program.js';
+import type { Task } from '../world/tasks.js';
+import type { World } from '../world/world.js';
+import { causeIf } from './causes.js';
+import type { Concern } from './concern.js';
+import { hasCapacity, isPausedNow, workingPools } from './supply.js';
+import { fits } from './task-concerns.js';
+import { Violation } from './violation.js';
+
+/** The manual assumes this time for the start of a node. */
+const START_MS = 2 * MINUTE_MS;
+/** A node reads the queue and the new tasks in it, and tells its peers. */
+const DISCOVERY_MS = 3 * MINUTE_MS;
+
+/** The time that the task could still wait, if it has kept all the work that its programs have done. */
+const spareMs = ({ spec }: Task, workedMs: number, world: World): number =>
+  (spec.deadline?.atMs ?? Number.POSITIVE_INFINITY) - world.context().wallMs - ((spec.expectedMs ?? 0) - workedMs);
+
+export class DeadlineChecks {
+  readonly #world: World;
+  /** For each task, the first condition of the manual that has applied to it. */
+  readonly #excuses = new Map<Task, string>();
+  /** Since when each task has been waiting for its first start with less than half of its spare time. */
+  readonly #atRiskMs = new Map<Task, number>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  excuseOf(task: Task): string | undefined {
+    return this.#excuses.get(task);
+  }
+
+  /** Runs every ten seconds. */
+  check(): void {
+    const world = this.#world;
+    for (const task of world.tasks.open) {
+      const { deadline, expectedMs, submittedMs } = task.spec;
+      if (deadline === null) continue;
+      const excuse = this.#excuses.get(task) ?? this.#findExcuse(task);
+      if (excuse !== undefined) this.#excuses.set(task, excuse);
+      else if (world.context().wallMs > deadline.atMs)
+        throw new Violation('Progress', `a deadline is missed (${task.id})`);
+      const isAtRisk = spareMs(task, 0, world) < (deadline.atMs - submittedMs - (expectedMs ?? 0)) / 2;
+      if (!isAtRisk || task.lease !== null || !this.#isReady(task)) this.#atRiskMs.delete(task);
+      else if (!this.#atRiskMs.has(task)) this.#atRiskMs.set(task, world.queue.nowMs);
+    }
+  }
+
+  #isReady({ spec }: Task): boolean {
+    return spec.after === undefined && spec.maxRunning === undefined;
+  }
+
+  #findExcuse(task: Task): string | undefined {
+    const world = this.#world;
+    const { setup, spec, checks, live } = world;
+    const { deadline, expectedMs, submittedMs, checkpoint } = task.spec;
+    const behavior = behaviorOf(task.spec);
+    const saves = checkpoint?.intervalMs != null && behavior.markerMs > 0 && !neverSaves(behavior);
+    const neededMs = 2 * (START_MS + setup.prepareMs) + setup.reconcileMs + (checkpoint?.intervalMs ?? 0);
+    const nodes = task.starts.map(({ node }) => node);
+    const conditions: Readonly<Record<string, () => boolean>> = {
+      'the estimate is too low, or the task fails': () =>
+        (expectedMs ?? 0) < behavior.workMs || behavior.exit > 0 || behavior.deadly || task.spec.run > 1,
+      'the task has too little spare time': () => (deadline?.atMs ?? 0) - submittedMs - (expectedMs ?? 0) < neededMs,
+      'the task waits for other tasks': () => !this.#isReady(task),
+      'the task is interrupted without a recent checkpoint': () =>
+        (!saves || behavior.reaction !== undefined) && nodes.some((node) => !node.isStaying || node.endedMs !== null),
+      'an On-Demand node of the task is lost too': () =>
+        nodes.some((node) => node.record.lifecycle === 'on-demand' && node.wasHit),
+      'On-Demand capacity is not available': () =>
+        spec.launch.pools.some((pool) => !hasCapacity(world, pool, 'on-demand', live)),
+      'a node needs more than two minutes to start the task': () =>
+        workingPools(world).length < spec.launch.pools.length ||
+        checks.disturbances.lastBlindMs >= task.submittedMs - START_MS ||
+        live.some((node) => node.isIll && (node.failedMs === null || world.queue.nowMs - node.failedMs > MINUTE_MS)) ||
+        (task.lease?.state !== 'held' && setup.prepareMs > START_MS / 2),
+      'the cluster is paused': () => isPausedNow(world),
+      'no node can run the task': () =>
+        !(setup.scale === 'tasks' ? spec.launch.pools : live.map(({ record }) => record)).some(({ instanceType }) =>
+          fits(task.spec, instanceType, world),
+        ) &&
+        (setup.scale === 'tasks' || live.length > 0),
+      'the cluster is full, and may not grow': () => this.#isFull(task),
+    };
+    return Object.keys(conditions).find((name) => conditions[name]?.());
+  }
+
+  /** True if the task waits with little time left, while other tasks use every node that the cluster may have. */
+  #isFull(task: Task): boolean {
+    const world = this.#world;
+    const { setup, spec, slots, live } = world;
+    const isRunning = live.some((node) => node.id === task.lease?.holder && node.isStaying);
+    const spare = spareMs(task, task.lease?.checkpoint?.doneMs ?? 0, world);
+    if (isRunning || spare > 2 * (START_MS + setup.prepareMs)) return false;
+    const busy = live.filter(({ machine }) => (machine?.bridge?.worker.state.tasks.size ?? 0) > 0);
+    const most = setup.scale === 'tasks' ? (spec.scaling?.max ?? 0) : slots.size;
+    return busy.length >= most || (busy.length > 0 && setup.totalVCpuMax !== undefined);
+  }
+
+  /** No task starts for the first time on a node that could take one of the same priority whose deadline is at risk. */
+  onStart(node: Node, id: string): void {
+    const world = this.#world;
+    const task = world.tasks.all.get(id);
+    if (task === undefined || task.starts.length > 0 || task.spec.deadline !== null) return;
+    const knownMs = world.queue.nowMs - DISCOVERY_MS;
+    if (world.checks.disturbances.lastBlindMs > knownMs || world.live.some(({ isIll }) => isIll)) return;
+    for (const [waiting, sinceMs] of this.#atRiskMs) {
+      const { spec } = waiting;
+      const needsNoMore = (spec.cpus ?? 0) <= (task.spec.cpus ?? 0) && spec.memoryMiB <= task.spec.memoryMiB;
+      const isPlain = spec.gpuMemoryMiB === 0 && !spec.work.gpus && spec.onDemandAfter === undefined;
+      const couldStart = needsNoMore && isPlain && fits(spec, node.record.instanceType, world, node.diskGiB);
+      const isWaiting = waiting.lease === null && world.tasks.open.has(waiting);
+      if (isWaiting && sinceMs < knownMs && spec.priority >= task.spec.priority && couldStart && !spec.diskGiB)
+        throw new Violation('Progress', `a task overtakes one whose deadline is at risk (${id} before ${waiting.id})`);
+    }
+  }
+
+  /** The status names the tasks that will be late. */
+  *concerns(): Iterable<Concern> {
+    const world = this.#world;
+    const late = [...world.tasks.open].find(
+      (task) => task.spec.after === undefined && this.#isReady(task) && this.#isCertainlyLate(task),
+    );
+    if (late === undefined) return;
+    const text = 'a task will be late';
+    const causes = causeIf(true, text, ({ kind }) => kind === 'late-task');
+    yield { check: 'No silence', text, detail: late.id, boundMs: DISCOVERY_MS, causes };
+  }
+
+  #isCertainlyLate(task: Task): boolean {
+    if (task.spec.deadline === null) return false;
+    const sinceMs = task.starts[0]?.atMs ?? this.#world.queue.nowMs;
+    return (
+      spareMs(task, Math.min(this.#world.queue.nowMs - sinceMs, task.spec.expectedMs ?? 0), this.#world) < -MINUTE_MS
+    );
+  }
+}
