@@ -36,6 +36,7 @@ import type { ClusterSnapshot } from './action.js';
 import { type ClusterLocation, readCluster } from './cluster-snapshot.js';
 import { quoteConsole } from './consoles.js';
 import { ADVICE_BY_END_REASON, CLOCK_SKEW_MS } from './deployment.js';
+import { limitWaitText } from './limit-wait.js';
 import { bakedText, OUT_OF_TIME, unusedAlarmsText } from './rollout-wait.js';
 
 /** Explains to the user why a version has not proved itself. */
@@ -159,8 +160,6 @@ function* withConsole(text: string, facts: ReleaseFacts, untilMs: MonoMs): Scrip
 }
 
 const NO_NODES = 'The cluster has no nodes, so none has run this version.';
-const AT_LIMIT =
-  'No node has run this version yet, because the cluster has twice as many nodes as it should. The update starts when the nodes of removed slots have left: see synkti status.';
 const CUT_SHORT = 'The cluster has scaled to zero, so the version is judged when it runs again.';
 
 /** @param idleMs how long the cluster has had no live node with the version, and no node that is booting or draining */
@@ -192,7 +191,8 @@ function judgeVersion(facts: ReleaseFacts, idleMs: number, wallMs: WallMs): Verd
   }
   // The version has failed once, and no node could give it a second chance.
   if (hasStalled && release.trial?.firstFailure) return { state: 'failed', ...describeTrialProblem(release.trial) };
-  if (hasStalled && facts.nodes.some(waitsForLimit)) return { state: 'untried', text: AT_LIMIT };
+  if (hasStalled && facts.nodes.some(waitsForLimit))
+    return { state: 'untried', text: limitWaitText(spec, facts.nodes) };
   // Capacity may return, and only a deployment that still waits can roll the version back.
   if (hasStalled && !(isWatched(spec) && release.former !== null)) return { state: 'untried', text: UNTRIED };
   if (live.length === 0) return { state: 'queued', isIdle };
