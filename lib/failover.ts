@@ -43,7 +43,7 @@ export interface FailoverOptions {
    * How long a scale-in or a rolling update waits for the tasks of a node that have not shown that they can save,
    * and could start from the beginning on another node. Meanwhile, the node takes no new tasks. At most 24 hours.
    * With `Scaling.queue` and either several sizes of instance types or `capacity.totalVCpuMax`, a scale-in waits
-   * without a limit.
+   * without a limit. It also limits how long a planned move waits for a package index that is down.
    *
    * @default Duration.hours(12)
    */

@@ -22,6 +22,7 @@ import { uploadData } from '../../client/tasks/data/data-upload.js';
 import { createDataLister, type HashedData, hashData } from '../../client/tasks/data/local-data.js';
 import { FolderDownload } from '../../client/tasks/download/download.js';
 import { listCheckpoint, listOutput, ObjectGone } from '../../client/tasks/download/remote-files.js';
+import { pauseWarnings } from '../../client/tasks/reports/pauses.js';
 import { readVersions } from '../../client/tasks/reports/versions.js';
 import type { Submission } from '../../client/tasks/submit/submission.js';
 import { checkTasks } from '../../client/tasks/submit/submit.js';
@@ -189,6 +190,8 @@ export const EXECUTOR_METHODS = {
     if (tasks.every(({ state }) => state === 'waiting'))
       context.note((await context.whyWaiting(tasks, snapshot.nowMs)) ?? '');
     await context.reportIdle(tasks, snapshot.nowMs, context.note);
+    // A batch delivers results while it runs, so this does not wait for its end.
+    for (const task of tasks) for (const text of pauseWarnings([task])) context.note(text);
     return inParallel(batches, async (batch, at) => {
       const task = byId.get(ids[at] ?? '');
       if (task !== undefined) await downloadOutcomes(context, work, task, batch);

@@ -25,6 +25,7 @@ import { cancelNamed } from '../../client/tasks/named-tasks.js';
 import { costOf } from '../../client/tasks/reports/cost.js';
 import { failureCause } from '../../client/tasks/reports/failure.js';
 import { readLog } from '../../client/tasks/reports/logs.js';
+import { pauseWarnings } from '../../client/tasks/reports/pauses.js';
 import { readResultText } from '../../client/tasks/reports/results.js';
 import { unpinnedNotes } from '../../client/tasks/submit/cluster-features.js';
 import { onDemandNotes } from '../../client/tasks/submit/on-demand.js';
@@ -75,6 +76,7 @@ export const TASK_METHODS = {
     if (tasks.every((task) => isFinal(task.state) || isStuck(task))) {
       if (waits) context.note((await firstNotes(context.store, tasks).catch(() => '')).replace(/^synkti: /gm, ''));
       context.note(await leftBehindNote(context.store, tasks));
+      for (const text of pauseWarnings(tasks)) context.note(text);
     }
     return tasks.map((task) => stateOf(context, task));
   },

@@ -14,6 +14,7 @@ import { ClusterDeleted } from '../../client/tasks/deleted-cluster.js';
 import { leftBehindNote } from '../../client/tasks/download/left-behind.js';
 import { getRescued } from '../../client/tasks/download/rescued-files.js';
 import { failureCause } from '../../client/tasks/reports/failure.js';
+import { pauseWarnings } from '../../client/tasks/reports/pauses.js';
 import { readResultRows } from '../../client/tasks/reports/results.js';
 import { readVersions } from '../../client/tasks/reports/versions.js';
 import { RESULTS_FOLDER } from '../../client/tasks/upload/ignore-rules.js';
@@ -92,7 +93,7 @@ export async function finish(session: CommandSession, accepted: Submitted, spec:
   writeError(rescued.text + session.suggest(await leftBehindNote(store, tasks, rescued.download === undefined)));
   writeError(unsavedNote(task, tasks) + session.suggest(canceledNote(tasks)));
   if (accepted.arrays.size > 0 && tasks.length > 0) writeError(await sweepTable(session, accepted, tasks));
-  writeError(await repeatedText(accepted, tasks, results));
+  writeError((await repeatedText(accepted, tasks, results)) + pauseWarnings(tasks).map(noteText).join(''));
   if (session.json) {
     const downloads = results.map(({ folder, what, files, bytes }) => ({
       folder: resolve(folder),

@@ -11,6 +11,7 @@ import { withIdleness } from '../../client/tasks/reports/idle-tasks.js';
 import { lateMs } from '../../client/tasks/reports/lateness.js';
 import { missingModuleAdvice } from '../../client/tasks/reports/missing-module.js';
 import { readNotes } from '../../client/tasks/reports/notes.js';
+import { pauseWarnings } from '../../client/tasks/reports/pauses.js';
 import { withReportedUsage } from '../../client/tasks/reports/reported-usage.js';
 import { readResult } from '../../client/tasks/reports/results.js';
 import { totalUsage } from '../../client/tasks/reports/total-usage.js';
@@ -61,15 +62,16 @@ export async function show(place: Records, ids: readonly string[], flags: Flags)
   const exposures = await withoutDeleted(store, exposuresIn(shown, kept));
   const credentials = exposures.map((one) => ({ id: one.task.id, ...one.credentials }));
   const warning = credentialsNote(exposures, store.bucket, session.suggest);
-  const versions = await readVersions(
-    store,
-    snapshot.tasks.filter((one) => (id === null ? one.id === task.id && one.run <= task.run : one.array === id)),
-    spec,
+  const related = snapshot.tasks.filter((one) =>
+    id === null ? one.id === task.id && one.run <= task.run : one.array === id,
   );
+  const versions = await readVersions(store, related, spec);
+  const earlier = id === null && spec?.resume ? related.filter(({ run }) => run < task.run) : [];
+  const changes = [...versions.changes, ...pauseWarnings([...earlier, ...runs])];
   const versionsJson = { versions: versions.versions, versionChanges: versions.changes };
   if (id !== null) {
     const labels = session.json ? [] : [...(await readLabels(place, picked)).values()];
-    const array = { id, labels, tasks: picked, attempts, spec, cost, waiting, nowMs, notes: versions.changes };
+    const array = { id, labels, tasks: picked, attempts, spec, cost, waiting, nowMs, notes: changes };
     if (session.json) writeJson({ ...arrayJson(array), ...versionsJson, credentials, continuedBy });
     else
       writeOut(
@@ -106,7 +108,7 @@ export async function show(place: Records, ids: readonly string[], flags: Flags)
       showText(task, spec, cost, nowMs, session.colors, store.bucket, noticeWarning, {
         ...options,
         notes: [
-          ...new Set([...notes, ...versions.changes]),
+          ...new Set([...notes, ...changes]),
           ...(resultProblem === undefined ? [] : [`The task has no result: ${resultProblem}.`]),
           ...missingModuleAdvice(task, spec),
         ],

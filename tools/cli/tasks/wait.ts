@@ -15,6 +15,7 @@ import { findTasks } from '../../client/tasks/named-tasks.js';
 import { downloadAdvice } from '../../client/tasks/reports/failure.js';
 import { missingModuleAdvice } from '../../client/tasks/reports/missing-module.js';
 import { readNotes, selectWithNotes } from '../../client/tasks/reports/notes.js';
+import { readPauseWarnings } from '../../client/tasks/reports/pauses.js';
 import type { AcceptedSubmission } from '../../client/tasks/submit/submit.js';
 import type { ClusterFlags } from '../flags.js';
 import type { CommandSession } from '../session.js';
@@ -78,6 +79,7 @@ export async function waitForTasks(session: CommandSession, accepted: Submitted,
   if (kept !== undefined && !session.json) {
     suggest(`To download the output:\n  synkti tasks get ${kept.array ?? kept.id}\n`);
   }
+  for (const text of await readPauseWarnings(store, tasks)) writeError(`synkti: ${text}\n`);
   return exitCodeOf(tasks) || (deleted.length + lost.length > 0 ? 1 : 0);
 }
 

@@ -57,12 +57,14 @@ for unit in user-data agent-console; do ln -sf "../$unit.service" $units/multi-u
 echo "{\"bridge\": \"node$0\", \"iptables\": false, \"registry-mirrors\": [\"http://$mirror\"], \"insecure-registries\": [$REGISTRIES]}" \
   > /etc/docker/daemon.json
 [ -z "$REGISTRY_HOSTS" ] || echo "127.0.0.1 $REGISTRY_HOSTS" >> /etc/hosts
-# Versions of the AWS CLI before 2.13 ignore AWS_ENDPOINT_URL.
+# Versions of the AWS CLI before 2.13 ignore AWS_ENDPOINT_URL. Debian's 2.9 also needs a slash after the metadata service.
 aws=$(readlink -f "$(command -v aws)" || true)
 if [ "$aws" = /usr/local/bin/aws ]; then mv "$aws" /usr/local/bin/aws-cli; aws=/usr/local/bin/aws-cli; fi
 if [ -n "$aws" ]; then
   rm -f /usr/local/bin/aws
-  printf '#!/bin/sh\nexec %s --endpoint-url "$AWS_ENDPOINT_URL" "$@"\n' "$aws" > /usr/local/bin/aws; chmod 755 /usr/local/bin/aws
+  printf '#!/bin/sh\nAWS_EC2_METADATA_SERVICE_ENDPOINT=%s/ exec %s --endpoint-url "$AWS_ENDPOINT_URL" "$@"\n' \
+    "${AWS_EC2_METADATA_SERVICE_ENDPOINT%/}" "$aws" > /usr/local/bin/aws
+  chmod 755 /usr/local/bin/aws
 fi
 
 # systemd needs a hierarchy of cgroups v2 that it may change.
