@@ -1,6 +1,6 @@
 /** A setup and a pause are no work, for the next holder of a lease, for the lateness, and for the timeline. */
 import { expect, it } from 'vitest';
-import type { TaskView } from '../../../aws/tasks/reader.js';
+import type { TaskView } from '../../../aws/tasks/view.js';
 import { awaitsService } from '../../../core/tasks/queue/nodes/unserved.js';
 import { workedMs } from '../../../core/tasks/queue/reports/worked.js';
 import type { Attempt } from '../../../core/tasks/queue/task.js';
