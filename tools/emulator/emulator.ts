@@ -8,6 +8,7 @@ import { publicImage } from './cloudformation/parameters.js';
 import { cloudformationService } from './cloudformation/service.js';
 import { Stacks } from './cloudformation/stacks.js';
 import { Alarms } from './cloudwatch/alarms.js';
+import type { Dashboards } from './cloudwatch/dashboards.js';
 import { Samples } from './cloudwatch/samples.js';
 import { cloudwatchService } from './cloudwatch/service.js';
 import { ServiceMetrics } from './cloudwatch/service-metrics.js';
@@ -26,6 +27,7 @@ import { eventsService } from './events/service.js';
 import { s3Event } from './events/service-events.js';
 import { FaultInjector, throttleError } from './faults/injector.js';
 import { fisService } from './fis/service.js';
+import { cloudtrailService } from './iam/cloudtrail.js';
 import { gate } from './iam/gate.js';
 import { iamService } from './iam/service.js';
 import { CredentialIssuer, type UserKeys } from './imds/credentials.js';
@@ -178,6 +180,7 @@ async function startParts(
     samples,
     controls: ec2Controls(run, instances),
     logGroups,
+    dashboards: new Map(),
     parameters: new ParameterStore(run, run.model.options.behavior.ssmDoubleBraces),
     documents: new Documents(),
     secrets: new Secrets(run),
@@ -211,6 +214,7 @@ interface EmulatorParts {
   readonly samples: Samples;
   readonly controls: Ec2Controls;
   readonly logGroups: LogGroups;
+  readonly dashboards: Dashboards;
   readonly parameters: ParameterStore;
   readonly documents: Documents;
   readonly secrets: Secrets;
@@ -269,6 +273,7 @@ function servicesOf(
       traffic: () => elb.traffic.all(),
       alarms: parts.alarms,
       samples: parts.samples,
+      dashboards: parts.dashboards,
     }),
     s3.service,
     ssmService(parts.parameters, commandActions(parts.documents, { run, iam, instances }), (name) =>
@@ -277,6 +282,7 @@ function servicesOf(
     // Another emulator has all actions of KMS, which the programs of users may call.
     ...(options.otherServices === undefined ? [kmsService(model)] : []),
     logsService(parts.logGroups),
+    ...(options.otherServices === undefined ? [cloudtrailService(iam, clock.wall)] : []),
     secretsService(parts.secrets),
     stsService({ iam, credentials, now: clock.wall, sessionMs: options.roleSessionMs }),
     fisService(run, iam, controls.interrupt),
@@ -309,6 +315,7 @@ function interfaceOf(
     controls,
     alarms,
     logGroups,
+    dashboards,
     parameters,
     documents,
     secrets,
@@ -348,6 +355,7 @@ function interfaceOf(
     s3,
     alarms,
     logGroups,
+    dashboards,
     secrets,
     parameters,
     documents,

@@ -1,5 +1,6 @@
 import type { CloudClock } from './clock.js';
 import type { Alarms } from './cloudwatch/alarms.js';
+import type { Dashboards } from './cloudwatch/dashboards.js';
 import type { Declared } from './declared.js';
 import type { Ec2Controls } from './ec2/controls.js';
 import type { Elbv2 } from './elbv2/elbv2.js';
@@ -33,6 +34,7 @@ export interface AwsEmulator
   readonly elb: Elbv2;
   readonly s3: S3;
   readonly alarms: Alarms;
+  readonly dashboards: Dashboards;
   readonly logGroups: LogGroups;
   readonly secrets: Secrets;
   readonly parameters: ParameterStore;

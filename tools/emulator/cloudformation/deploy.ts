@@ -35,6 +35,8 @@ export interface DeployInput extends StackInput {
   readonly onEvent?: (event: ResourceEvent) => void;
   /** Cancels the creation before its next resource and rolls it back. */
   readonly signal?: AbortSignal;
+  /** If this is set, a failed creation is not rolled back, and the function receives the stack. */
+  readonly keepFailed?: ((stack: Stack) => void) | undefined;
 }
 
 const LOW_PORTS = 1024;
@@ -55,8 +57,10 @@ export async function deploy(input: DeployInput, cloud: AwsEmulator): Promise<St
     await stack.update(input, input.signal);
     return stack;
   } catch (error) {
-    await stack.cleanUp().catch(() => {});
-    stack.close();
+    if (input.keepFailed === undefined) {
+      await stack.cleanUp().catch(() => {});
+      stack.close();
+    } else input.keepFailed(stack);
     throw error;
   }
 }
@@ -76,7 +80,7 @@ export class Stack implements StackContext {
   #parameters: NonNullable<StackInput['parameters']>;
 
   constructor(
-    { stackName, stackId, exports, onEvent, hooks, parameters, serviceRole }: DeployInput,
+    { stackName, stackId, exports, onEvent, hooks, parameters, serviceRole, keepFailed }: DeployInput,
     cloud: AwsEmulator,
   ) {
     if (!/^[A-Za-z][A-Za-z0-9-]{0,127}$/.test(stackName)) {
@@ -90,7 +94,12 @@ export class Stack implements StackContext {
     this.stack = { name: stackName, id, region, accountId };
     this.serviceRole = serviceRole ?? (() => null);
     this.#parameters = parameters ?? {};
-    this.#engine = new StackEngine(this, { hooks: hooks ?? {}, exports: exports ?? new Map(), onEvent });
+    this.#engine = new StackEngine(this, {
+      hooks: hooks ?? {},
+      exports: exports ?? new Map(),
+      onEvent,
+      keepsFailure: keepFailed !== undefined,
+    });
     cloud.stackStatuses.set(id, () => this.#engine.status);
     cloud.declared.set(id, this.standing);
   }
@@ -125,8 +134,8 @@ export class Stack implements StackContext {
    * Deletes the stack and returns the resources that its policies retain. @throws DeployError for resources that could
    * not be deleted
    */
-  async delete(): Promise<readonly Standing[]> {
-    const retained = await this.#engine.remove();
+  async delete(toRetain: readonly string[] = []): Promise<readonly Standing[]> {
+    const retained = await this.#engine.remove(toRetain);
     await this.cleanUp();
     return retained;
   }

@@ -17,7 +17,7 @@ import { AwsError } from '../wire/error.js';
 import { lookUp, resolveDynamic } from './dynamic.js';
 import { DeployError } from './errors.js';
 import { newName, schemaOf } from './forms.js';
-import { changeOf, creationOrder, dependencyGraph, type Graph } from './graph.js';
+import { changeOf, creationOrder, dependencyGraph, type Graph, inParallel } from './graph.js';
 import type { Standing, TemplateHooks } from './hooks.js';
 import { outputKey, resolveValue } from './intrinsics.js';
 import { Props } from './props.js';
@@ -65,6 +65,8 @@ interface EngineOptions {
   /** Exports of all stacks. */
   readonly exports: Map<string, string>;
   readonly onEvent: ((event: ResourceEvent) => void) | undefined;
+  /** True if a failed first deployment keeps its resources. */
+  readonly keepsFailure: boolean;
 }
 
 export interface StackRequest {
@@ -114,6 +116,10 @@ export class StackEngine {
       this.status = `${operation}_COMPLETE`;
     } catch (error) {
       const failure = asDeployError(error, null, '');
+      if (former === null && this.#options.keepsFailure) {
+        this.status = 'CREATE_FAILED';
+        throw failure;
+      }
       this.status = `${rollback}_IN_PROGRESS`;
       const leftovers = await this.#rollBack(former);
       this.status = `${rollback}_${leftovers === null ? 'COMPLETE' : 'FAILED'}`;
@@ -127,7 +133,7 @@ export class StackEngine {
    * Deletes the resources and returns those that their policies retain. @throws DeployError for resources that could
    * not be deleted
    */
-  async remove(): Promise<Standing[]> {
+  async remove(toRetain: readonly string[] = []): Promise<Standing[]> {
     const retained: Standing[] = [];
     let failure: unknown = null;
     await this.#deleteReplaced().catch((error) => {
@@ -137,7 +143,8 @@ export class StackEngine {
     for (const [id, { standing, needs, policies }] of [...this.#entries].reverse()) {
       if (!stillNeeded.has(id)) {
         try {
-          if (!(await this.#remove(standing, policies.DeletionPolicy))) retained.push(standing);
+          const policy = toRetain.includes(id) ? 'Retain' : policies.DeletionPolicy;
+          if (!(await this.#remove(standing, policy))) retained.push(standing);
           this.#entries.delete(id);
         } catch (error) {
           // Continue with the other resources.
@@ -349,25 +356,6 @@ export class StackEngine {
     const { logicalId, type, physicalId } = resource;
     this.#options.onEvent?.({ what, logicalId, type, physicalId, ms: performance.now() - started, reason });
   }
-}
-
-/**
- * Starts each resource when its dependencies exist. After a failure, it starts no more resources, waits for the others, and
- * then throws.
- */
-async function inParallel(order: readonly string[], graph: Graph, make: (id: string) => Promise<void>): Promise<void> {
-  const failures: unknown[] = [];
-  const made = new Map<string, Promise<void>>();
-  for (const id of order) {
-    const needed = Promise.all([...(graph.get(id) ?? [])].map((one) => made.get(one)));
-    const making = needed.then(() => (failures.length === 0 ? make(id) : undefined));
-    made.set(
-      id,
-      making.catch((error) => void failures.push(error)),
-    );
-  }
-  await Promise.all(made.values());
-  if (failures.length > 0) throw failures[0];
 }
 
 /** @throws DeployError for types that AWS does not have */

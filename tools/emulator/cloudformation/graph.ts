@@ -115,3 +115,26 @@ export function changedProperties(before: JsonObject, after: JsonObject): string
     )
     .sort();
 }
+
+/**
+ * Starts each resource when its dependencies exist. After a failure, it starts no more resources, waits for the others, and
+ * then throws.
+ */
+export async function inParallel(
+  order: readonly string[],
+  graph: Graph,
+  make: (id: string) => Promise<void>,
+): Promise<void> {
+  const failures: unknown[] = [];
+  const made = new Map<string, Promise<void>>();
+  for (const id of order) {
+    const needed = Promise.all([...(graph.get(id) ?? [])].map((one) => made.get(one)));
+    const making = needed.then(() => (failures.length === 0 ? make(id) : undefined));
+    made.set(
+      id,
+      making.catch((error) => void failures.push(error)),
+    );
+  }
+  await Promise.all(made.values());
+  if (failures.length > 0) throw failures[0];
+}

@@ -7,6 +7,7 @@ import {
   DescribeStackResourcesCommand,
   DescribeStacksCommand,
   GetTemplateCommand,
+  ListStackResourcesCommand,
   ListStacksCommand,
   type Stack,
   UpdateStackCommand,
@@ -60,11 +61,11 @@ export function cloudformationService({ stacks, cloud }: CloudformationOptions):
         };
       }),
       action(DeleteStackCommand, (input, { principal }) => {
-        const { RoleARN: roleArn = null, ClientRequestToken: _ } = input;
+        const { RoleARN: roleArn = null, ClientRequestToken: _, RetainResources } = input;
         checkMode(input);
         const name = required(input, 'StackName');
         return () => {
-          stacks.delete(name, roleOf(principal), roleArn);
+          stacks.delete(name, roleOf(principal), roleArn, RetainResources);
           return {};
         };
       }),
@@ -101,6 +102,23 @@ export function cloudformationService({ stacks, cloud }: CloudformationOptions):
             .slice(from, to)
             .map((event) => eventOutput(record, event)),
           NextToken: to < record.events.length ? String(to) : undefined,
+        };
+      }),
+      action(ListStackResourcesCommand, (input) => {
+        const from = Number(input.NextToken ?? 0);
+        const name = required(input, 'StackName');
+        const record = find(name, `Stack with id ${name} does not exist`);
+        const to = from + EVENTS_A_PAGE;
+        return {
+          StackResourceSummaries: [...record.resources.values()].slice(from, to).map((event) => ({
+            LogicalResourceId: event.logicalId,
+            PhysicalResourceId: event.physicalId,
+            ResourceType: event.type,
+            ResourceStatus: event.status,
+            ResourceStatusReason: event.reason,
+            LastUpdatedTimestamp: new Date(event.atMs),
+          })),
+          NextToken: to < record.resources.size ? String(to) : undefined,
         };
       }),
       action(DescribeStackResourcesCommand, (input) => {

@@ -40,9 +40,10 @@ export function requestOf(
     if (text !== undefined) parameters[key] = text;
   }
   const tags = input.Tags?.map((tag) => ({ Key: required(tag, 'Key'), Value: required(tag, 'Value') }));
-  const onFailure = oneOf(input, 'OnFailure', ['ROLLBACK', 'DELETE', 'DO_NOTHING']) ?? 'ROLLBACK';
-  if (disabled === true || onFailure === 'DO_NOTHING') {
-    throw invalid('The emulator always rolls back failed stacks. Set OnFailure to ROLLBACK or DELETE.');
+  const chosen = oneOf(input, 'OnFailure', ['ROLLBACK', 'DELETE', 'DO_NOTHING']);
+  const onFailure = chosen ?? (disabled === true ? 'DO_NOTHING' : 'ROLLBACK');
+  if (former !== null && disabled === true) {
+    throw invalid('The emulator always rolls back a failed update. Leave out DisableRollback.');
   }
   checkMode(input);
   if ([previous, body, input.TemplateURL].filter((one) => one !== undefined).length !== 1) {

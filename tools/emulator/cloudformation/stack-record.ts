@@ -10,6 +10,7 @@ import type { ShownParameter } from './parameters.js';
 export type StackStatus =
   | 'CREATE_IN_PROGRESS'
   | 'CREATE_COMPLETE'
+  | 'CREATE_FAILED'
   | 'ROLLBACK_IN_PROGRESS'
   | 'ROLLBACK_COMPLETE'
   | 'ROLLBACK_FAILED'
@@ -32,7 +33,7 @@ export interface StackRequest {
   readonly capabilities: readonly string[];
   readonly tags: readonly { readonly Key: string; readonly Value: string }[];
   readonly roleArn: string | null;
-  readonly onFailure: 'ROLLBACK' | 'DELETE';
+  readonly onFailure: 'ROLLBACK' | 'DELETE' | 'DO_NOTHING';
   readonly timeoutMinutes: number | null;
   readonly token: string | null;
 }
@@ -106,7 +107,7 @@ export class StackRecord {
     this.resources.set(logicalId, event);
     if (what !== 'failed') return;
     const which = `[${logicalId}]`;
-    if (this.status === 'CREATE_IN_PROGRESS') {
+    if (this.status === 'CREATE_IN_PROGRESS' && this.request.onFailure !== 'DO_NOTHING') {
       const asked = this.request.onFailure === 'DELETE' ? 'Delete' : 'Rollback';
       this.enter(
         'ROLLBACK_IN_PROGRESS',

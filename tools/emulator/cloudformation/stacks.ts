@@ -1,7 +1,7 @@
 /**
  * CloudFormation's stacks. Each stack is deployed in the background, in parallel with others.
  *
- *     create:  CREATE_IN_PROGRESS -> CREATE_COMPLETE | ROLLBACK_IN_PROGRESS -> ROLLBACK_COMPLETE
+ *     create:  CREATE_IN_PROGRESS -> CREATE_COMPLETE | ROLLBACK_IN_PROGRESS -> ROLLBACK_COMPLETE | CREATE_FAILED
  *     update:  UPDATE_IN_PROGRESS -> UPDATE_COMPLETE | UPDATE_ROLLBACK_IN_PROGRESS -> UPDATE_ROLLBACK_COMPLETE
  *     delete:  DELETE_IN_PROGRESS -> DELETE_COMPLETE | DELETE_FAILED; from any state, also during a creation
  *
@@ -114,8 +114,11 @@ export class Stacks {
    * service role, CloudFormation deletes the resources with the permissions of the caller. The emulator assumes that
    * they are not sufficient.
    */
-  delete(nameOrId: string, byRole: string | null, roleArn: string | null): void {
+  delete(nameOrId: string, byRole: string | null, roleArn: string | null, toRetain: readonly string[] = []): void {
     const record = this.find(nameOrId);
+    if (toRetain.some((id) => record?.status !== 'DELETE_FAILED' || !record.undeleted().includes(id))) {
+      throw new AwsError('ValidationError', 'The emulator retains only resources whose deletion has failed.');
+    }
     if (record === null || record.status.startsWith('DELETE_') === true) {
       if (record?.status !== 'DELETE_FAILED') return;
     }
@@ -130,7 +133,7 @@ export class Stacks {
         );
         return;
       }
-      await this.#delete(record);
+      await this.#delete(record, toRetain);
     });
   }
 
@@ -160,6 +163,7 @@ export class Stacks {
     } catch (error) {
       // The deletion continues from this state.
       if (record.status === 'DELETE_IN_PROGRESS') return;
+      if (request.onFailure === 'DO_NOTHING') return record.enter('CREATE_FAILED', messageOf(error));
       if (record.status === 'CREATE_IN_PROGRESS') record.enter('ROLLBACK_IN_PROGRESS', messageOf(error));
       const { reason } = record;
       const left = record.undeleted();
@@ -195,12 +199,12 @@ export class Stacks {
     }
   }
 
-  async #delete(record: StackRecord): Promise<void> {
+  async #delete(record: StackRecord, toRetain: readonly string[]): Promise<void> {
     try {
       if (record.stack === null && record.undeleted().length > 0) {
         throw new Error('Delete the remaining resources of the rollback manually.');
       }
-      await record.stack?.delete();
+      await record.stack?.delete(toRetain);
       await record.stack?.close();
       record.stack = null;
       record.enter('DELETE_COMPLETE');
@@ -227,6 +231,7 @@ export class Stacks {
       serviceRole: () => record.request.roleArn,
       onEvent: (event) => record.observe(event),
       signal: cancellation.signal,
+      keepFailed: request.onFailure === 'DO_NOTHING' ? (stack) => void Object.assign(record, { stack }) : undefined,
     };
   }
 

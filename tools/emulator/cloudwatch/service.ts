@@ -18,6 +18,7 @@ import { jsonService } from '../wire/json-service.js';
 import { queryService } from '../wire/query-service.js';
 import type { RequestHeaders, Service } from '../wire/service.js';
 import { customPoints, listMetrics } from './custom-metrics.js';
+import { type Dashboards, dashboardActions } from './dashboards.js';
 import { type AlarmSource, describeAlarmHistory, describeAlarms } from './describe.js';
 import { type DataRequest, readDataRequest } from './input.js';
 import { BALANCER_NAMESPACE, type Point, pointsOf } from './metrics.js';
@@ -30,11 +31,12 @@ interface CloudwatchHost {
   readonly traffic: () => readonly TrafficSeries[];
   readonly alarms: AlarmSource;
   readonly samples: Samples;
+  readonly dashboards: Dashboards;
 }
 
 const NAME = 'monitoring';
 
-export function cloudwatchService({ now, traffic, alarms, samples }: CloudwatchHost): Service {
+export function cloudwatchService({ now, traffic, alarms, samples, dashboards }: CloudwatchHost): Service {
   const page = (input: unknown) => pageOf(readDataRequest(input), traffic(), samples, now());
   const json = jsonService({
     name: NAME,
@@ -45,6 +47,7 @@ export function cloudwatchService({ now, traffic, alarms, samples }: CloudwatchH
       DescribeAlarms: { run: (input) => describeAlarms(alarms, input) },
       DescribeAlarmHistory: { run: (input) => describeAlarmHistory(alarms, input) },
       SetAlarmState: { run: (input) => setAlarmState(alarms, input) },
+      ...dashboardActions(dashboards),
       PutMetricData: { run: (input) => putMetricData(samples, input) },
     },
     queryCodes: {},

@@ -69,10 +69,10 @@ export function instanceActions(host: Ec2Host): [string, QueryAction][] {
       const output = Buffer.from(host.consoleOf?.(InstanceId) ?? '').subarray(-CONSOLE_BYTES);
       return { InstanceId, Timestamp: new Date(host.context().wallMs), Output: output.toString('base64') };
     }),
-    action(TerminateInstancesCommand, ({ InstanceIds = [], Force: _force, SkipOsShutdown: _skip }) => {
+    action(TerminateInstancesCommand, ({ InstanceIds = [], Force: _force, SkipOsShutdown }) => {
       if (InstanceIds.length === 0) throw missingParameter('InstanceId');
       return () => {
-        const TerminatingInstances = terminate(model, InstanceIds, host.context());
+        const TerminatingInstances = terminate(model, InstanceIds, host.context(), SkipOsShutdown === true);
         host.changed();
         return { TerminatingInstances };
       };

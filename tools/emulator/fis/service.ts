@@ -5,6 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { z } from 'zod';
 import type { Iam } from '../iam/iam.js';
+import { resourceTags } from '../iam/permissions/permission.js';
 import { parseJson } from '../json.js';
 import type { Run } from '../run.js';
 import { AwsError } from '../wire/error.js';
@@ -56,6 +57,7 @@ interface Experiment {
 /** Actions by method and path. `*` is an ID. */
 const ACTIONS: Readonly<Record<string, string>> = {
   'POST /experimentTemplates': 'CreateExperimentTemplate',
+  'GET /experimentTemplates': 'ListExperimentTemplates',
   'DELETE /experimentTemplates/*': 'DeleteExperimentTemplate',
   'POST /experiments': 'StartExperiment',
   'GET /experiments/*': 'GetExperiment',
@@ -83,6 +85,17 @@ export function fisService(
     const state = failure !== null ? { status: 'failed', reason: failure } : { status: over ? 'completed' : 'running' };
     return { experiment: { id, experimentTemplateId: templateId, state, startTime: startedMs / 1_000 } };
   };
+  /** Returns why a role that the emulator knows may not interrupt the instances, or null. */
+  const denialFor = (roleArn: string, ids: readonly string[]): string | null => {
+    if (iam.role(roleArn) === null) return null;
+    const asks = ids.map((id) => ({
+      action: 'ec2:SendSpotInstanceInterruptions',
+      resource: `arn:aws:ec2:${model.options.region}:${model.options.accountId}:instance/${id}`,
+      context: resourceTags(model.instances.get(id)?.record.tags ?? {}, 'ec2:ResourceTag'),
+    }));
+    const denial = iam.missing({ roleArn, session: 'fis', context: {} }, asks);
+    return denial && `${roleArn} is not authorized to perform: ${denial.action}`;
+  };
   const begin = (templateId: string): Experiment => {
     const { targets, roleArn } = found(templates, templateId);
     const assumeRole = { action: 'sts:AssumeRole', resource: roleArn, context: {} };
@@ -100,7 +113,7 @@ export function fisService(
       const record = model.instances.get(id)?.record;
       return record?.state !== 'running' || record.lifecycle !== 'spot';
     });
-    const failure = stray === undefined ? null : `Target resolution returned empty set: ${stray}`;
+    const failure = stray === undefined ? denialFor(roleArn, ids) : `Target resolution returned empty set: ${stray}`;
     const one = { id: `EXP${randomUUID().slice(0, 13)}`, templateId, startedMs: clock.wall(), failure };
     if (failure === null) for (const id of ids) interrupt(id);
     experiments.set(one.id, one);
@@ -122,6 +135,8 @@ export function fisService(
           templates.set(newId, bodyOf(request, template));
           return answer({ experimentTemplate: { id: newId } });
         }
+        case 'ListExperimentTemplates':
+          return answer({ experimentTemplates: [...templates].map(([id, { tags }]) => ({ id, tags })) });
         case 'DeleteExperimentTemplate':
           found(templates, id);
           templates.delete(id);

@@ -59,6 +59,7 @@ export interface S3 {
   readonly service: Service;
   /** Does nothing when the bucket exists. @throws AwsError `InvalidBucketName` */
   createBucket(name: string): void;
+  bucketNames(): string[];
   /** Sets whether the bucket sends events to EventBridge. */
   setEvents(bucket: string, sendsEvents: boolean): void;
   hasObject(bucket: string, key: string): boolean;
@@ -149,6 +150,7 @@ export function createS3(options: S3Options): S3 {
     setEvents: (bucket, sendsEvents) => {
       store.bucket(bucket).sendsEvents = sendsEvents;
     },
+    bucketNames: () => [...store.buckets.keys()],
     hasObject: (bucket, key) => store.buckets.get(bucket)?.objects.has(key) ?? false,
     read: async (bucket, key) => loadBlobs(store.object(store.bucket(bucket), key).blobs),
     remove: (bucket, key) => void store.remove(store.bucket(bucket), key, { ifMatch: null, ifNoneMatch: null }),

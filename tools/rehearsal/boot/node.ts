@@ -83,6 +83,7 @@ export function planOfBoot({ docker, image, network }: BootSettings): (node: Boo
       command: ['/bin/sh', '-c', MACHINE, number, instanceId, ...options, image.name, ...init],
       environment: {
         DOCKER_HOST: docker.host[1] ?? '',
+        EMULATOR_CONTAINER: instanceId,
         PROGRAMS: image.programs.join(' '),
         REGISTRIES: registries.map((one) => JSON.stringify(one)).join(', '),
         REGISTRY_HOSTS: hosts.join(' '),

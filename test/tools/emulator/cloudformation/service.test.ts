@@ -258,7 +258,6 @@ describe("CloudFormation's API", () => {
     ],
     ['Wild', {}, { Parameters: [{ ParameterKey: 'X', ParameterValue: '1' }] }, /\[X\] do not exist in the template/],
     ['Both', {}, { TemplateURL: 'https://b.s3.amazonaws.com/k' }, /Either Template URL or Template Body/],
-    ['Nothing', {}, { OnFailure: 'DO_NOTHING' }, /always rolls back failed stacks/],
     ['Sns', {}, { NotificationARNs: ['arn:aws:sns:us-east-1:1:x'] }, /does not support the parameter NotificationARNs/],
   ])('rejects %s before the operation begins', async (name, resources, more, message) => {
     expect(await failure(create(name, resources, more))).toMatch(message);

@@ -36,6 +36,7 @@ beforeAll(async () => {
     port: 0,
     services: [
       cloudwatchService({
+        dashboards: new Map(),
         now: () => nowMs,
         traffic: () => book.all(),
         alarms: { list: () => [], history: () => [], setState: () => false },

@@ -1,7 +1,8 @@
-/** CloudWatch alarms. */
+/** CloudWatch alarms and dashboards. */
 import { alarmSettings, compositeSettings } from '../../cloudwatch/alarm.js';
 import { validated } from '../../wire/json-service.js';
 import type { ResourceType, ResourceTypes } from '../resource-type.js';
+import { recorded } from '../stub-resource.js';
 
 const alarmWith = (settings: typeof alarmSettings | typeof compositeSettings): ResourceType => ({
   name: ['AlarmName', 255],
@@ -17,4 +18,12 @@ const alarmWith = (settings: typeof alarmSettings | typeof compositeSettings): R
 export const MONITORING: ResourceTypes = {
   'AWS::CloudWatch::Alarm': alarmWith(alarmSettings),
   'AWS::CloudWatch::CompositeAlarm': alarmWith(compositeSettings),
+  'AWS::CloudWatch::Dashboard': {
+    put: (call) => {
+      const made = recorded.put(call);
+      call.context.cloud.dashboards.set(made.physicalId, call.props.required('DashboardBody'));
+      return made;
+    },
+    remove: ({ physicalId }, { cloud }) => void cloud.dashboards.delete(physicalId),
+  },
 };

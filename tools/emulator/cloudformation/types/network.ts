@@ -68,7 +68,10 @@ export const NETWORK: ResourceTypes = {
       return { attributes: { ...before.attributes, LatestVersionNumber: String(latest) } };
     },
     remove: ({ physicalId }, { clients }) =>
-      clients.ec2.send(new DeleteLaunchTemplateCommand({ LaunchTemplateId: physicalId })),
+      clients.ec2.send(new DeleteLaunchTemplateCommand({ LaunchTemplateId: physicalId })).catch((error: Error) => {
+        // CloudFormation treats a resource that is already gone as deleted.
+        if (!error.name.endsWith('NotFound')) throw error;
+      }),
   },
 };
 

@@ -15,11 +15,18 @@ import type {
 } from './types.js';
 
 /** TerminateInstances. Idempotent, but one invalid ID fails the whole call. @throws AwsError */
-export function terminate(model: Ec2Model, instanceIds: readonly string[], ctx: Context): InstanceStateChange[] {
+export function terminate(
+  model: Ec2Model,
+  instanceIds: readonly string[],
+  ctx: Context,
+  skipsShutdown = false,
+): InstanceStateChange[] {
   const asOfMs = seenMs(model, ctx);
   const instances = instanceIds.map((id) => visibleInstance(model, id, asOfMs));
   return instances.map((instance) => {
     const { instanceId, record } = instance;
+    // Without a shutdown of the operating system, the programs get no signal.
+    if (skipsShutdown && record.state === 'running') emit(model, { type: 'failed', instanceId, wallMs: ctx.wallMs });
     if (!isEnded(record.state)) shutDown(model, instance, 'user', ctx);
     const CurrentState = stateOutput(instance.record.state);
     return { InstanceId: instanceId, CurrentState, PreviousState: stateOutput(record.state) };

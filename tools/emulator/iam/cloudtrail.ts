@@ -1,0 +1,35 @@
+/** CloudTrail's event history. It has only the calls that IAM denied, each kind once, and ignores the range of time. */
+import { z } from 'zod';
+import { jsonAction, jsonService } from '../wire/json-service.js';
+import type { Service } from '../wire/service.js';
+import type { Iam } from './iam.js';
+
+/** These are data events, which the history leaves out. */
+const DATA_EVENT = /^(s3:(\w+Object|ListBucket)|sqs:\w+Message|lambda:Invoke|logs:PutLogEvents|events:PutEvents)/;
+
+export const cloudtrailService = (iam: Iam, now: () => number): Service =>
+  jsonService({
+    name: 'cloudtrail',
+    targetPrefix: 'com.amazonaws.cloudtrail.v20131101.CloudTrail_20131101',
+    actions: {
+      LookupEvents: jsonAction(
+        { StartTime: z.number().optional(), MaxResults: z.int().min(1).max(50).optional() },
+        () => ({
+          Events: iam.permissionLog
+            .denials()
+            .filter(({ action }) => !DATA_EVENT.test(action))
+            .map(({ roleArn, action, resource }) => {
+              const [service, eventName] = action.split(':');
+              const event = {
+                eventSource: `${service}.amazonaws.com`,
+                eventName,
+                errorCode: service === 'ec2' ? 'Client.UnauthorizedOperation' : 'AccessDenied',
+                errorMessage: `User: ${roleArn} is not authorized to perform: ${action} on resource: ${resource}`,
+                userIdentity: { type: 'AssumedRole', sessionContext: { sessionIssuer: { arn: roleArn } } },
+              };
+              return { EventName: eventName, EventTime: now() / 1_000, CloudTrailEvent: JSON.stringify(event) };
+            }),
+        }),
+      ),
+    },
+  });
