@@ -219,7 +219,7 @@ const CLIENT_LAYERS = [
     'drill',
     'verify',
   ],
-  ...['doctor', 'criu', 'up', 'tasks', 'run', 'calls', 'status', 'page'],
+  ...['doctor', 'criu', 'up', 'tasks', 'run', 'calls', 'status', 'page', 'archive', 'end-to-end'],
 ].map((folder) => posix.join('tools/client', folder));
 
 const LAYERED = ['core', 'agent', 'tools/client'];

@@ -53,7 +53,7 @@ export function requireWritable(path: string, option: string): void {
 }
 
 /** Writes to a temporary file and renames it, so that readers never see a partial file. @throws UserError */
-export function writeWhole(path: string, text: string | Iterable<string>, option: string): void {
+export function writeWhole(path: string, text: string | Iterable<string | Uint8Array>, option: string): void {
   const aside = `${path}.${process.pid}.tmp`;
   try {
     const file = openSync(aside, 'w');

@@ -1,4 +1,7 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { GetSecretValueCommand, SecretsManagerClient } from '@aws-sdk/client-secrets-manager';
+import { unzip } from '../../../aws/zip.js';
 import { runDrills } from './drill.js';
 import { check, journey, type User } from './shell.js';
 
@@ -17,6 +20,7 @@ new SynktiCluster(stack, 'Web', {
   workload: Workload.process({
     command: ['node', process.cwd() + '/server.mjs'],
     port: 8080,
+    environment: { name: 'a-private-value' },
     healthCheck: { path: '/' },
     secrets: { PASSWORD: ecs.Secret.fromSecretsManager(database) },
   }),
@@ -80,6 +84,24 @@ async function operate(user: User): Promise<void> {
   );
   const cause = user.shell('synkti logs 1 --workload --cluster web');
   check(/cannot find the table orders/.test(cause), 'logs shows the cause', cause);
+
+  const listed = user.shell('synkti doctor --archive report.zip --cluster web');
+  check(
+    /spec\.json[\s\S]*stack-events[\s\S]*agents\/[\s\S]*Nothing\s+was\s+sent/.test(listed),
+    'doctor lists what it archives',
+    listed,
+  );
+  const archived = unzip(readFileSync(join(user.folder, 'report.zip')))
+    .map(({ bytes }) => String(bytes))
+    .join('\n');
+  check(
+    /"crash-loop"/.test(archived) && /"exitCode":1,.*"workload-exited"/.test(archived),
+    'the archive shows the crash loop',
+  );
+  const leaked = [password, 'table orders', 'server.mjs', 'a-private-value', '123456789012'].filter((one) =>
+    archived.includes(one),
+  );
+  check(leaked.length === 0, 'the archive has no secret, output, command, variable, or account ID', leaked.join('\n'));
 }
 
 async function passwordOf({ environment }: User): Promise<string> {

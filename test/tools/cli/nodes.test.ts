@@ -8,16 +8,10 @@ import { AwsFailure } from '../../../aws/explain.js';
 import { seededRng } from '../../../core/rng.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { readTarget } from '../../../tools/cli/nodes/exec.js';
-import {
-  journalLine,
-  jsonLine,
-  pickLogger,
-  pickWorkload,
-  readable,
-  readJournal,
-} from '../../../tools/cli/nodes/read-logs.js';
+import { jsonLine, pickLogger, pickWorkload, readable } from '../../../tools/cli/nodes/read-logs.js';
 import { interruptedText, runOn, shellLine } from '../../../tools/cli/nodes/run-exec.js';
 import type { Session } from '../../../tools/client/account/session.js';
+import { journalLine, readJournal } from '../../../tools/client/change/journal.js';
 import { CHUNK_BYTES, chunkLine, parseChunk, workloadLog } from '../../../tools/client/change/live-log.js';
 import { pickNodes } from '../../../tools/client/change/pick.js';
 import { endOf, runOnNode, shellCommand } from '../../../tools/client/change/run-command.js';

@@ -1,7 +1,6 @@
 /**
  * Reads logs of agents and workloads: from running nodes through SSM, and the final logs of terminated nodes from S3.
  */
-import { gunzipSync } from 'node:zlib';
 import { GetObjectCommand } from '@aws-sdk/client-s3';
 import { inParallel } from '../../../aws/parallel.js';
 import { pause } from '../../../aws/pause.js';
@@ -11,6 +10,7 @@ import type { Spec, WorkloadSpec } from '../../../core/spec/spec.js';
 import { TASK_ID, TASK_KEY } from '../../../core/tasks/queue/fields.js';
 import { printable } from '../../../core/text/printable.js';
 import { UserError } from '../../../core/text/user-error.js';
+import { journalLine, readJournal } from '../../client/change/journal.js';
 import { readChunk, workloadLog } from '../../client/change/live-log.js';
 import { pickNode, pickNodes } from '../../client/change/pick.js';
 import { runOnNode, shellCommand } from '../../client/change/run-command.js';
@@ -57,10 +57,6 @@ interface Reading {
 type Workload = Pick<WorkloadSpec, 'name' | 'kind'>;
 
 const MAX_FOLLOWED = 10;
-/** SSM returns at most 24,000 characters. */
-const MAX_CHARACTERS = 23_000;
-/** Limits the memory for the output of a compromised node. */
-const MAX_TEXT = 64 * 1_024 * 1_024;
 const ASK_MS = 60_000;
 const MAX_FINAL_LOGS = 5;
 
@@ -219,50 +215,6 @@ export function pickWorkload(
       ? `Cluster "${cluster}" has several workloads. Add one of these names to --workload: ${names}.`
       : `Cluster "${cluster}" has no workload "${name.slice(0, 60)}". Its workloads: ${names}.`,
   );
-}
-
-/**
- * Builds the shell command for the node. It compresses the lines. If they still exceed the limit of SSM, it omits the
- * oldest ones.
- */
-export function journalLine(
-  cursor: string | null,
-  { lines }: Pick<LogsSettings, 'lines'>,
-  cutoff: number | null,
-): string {
-  const from = cursor === null ? '' : ` --after-cursor '${cursor.replaceAll("'", '')}'`;
-  const since = cutoff === null ? '' : ` --since @${Math.floor(cutoff / 1_000)}`;
-  const most = cursor === null ? ` -n ${lines}` : '';
-  // Not a pipe, because its exit code would be that of tail.
-  const journal = `journalctl -u synkti.service --no-pager -o cat --show-cursor${from}${since}${most}`;
-  return [
-    `out=$(${journal}) || exit $?`,
-    `lines=$(printf '%s\\n' "$out" | wc -l)`,
-    `text=$(printf '%s\\n' "$out" | gzip | base64)`,
-    `while [ \${#text} -gt ${MAX_CHARACTERS} ]; do`,
-    '  lines=$((lines * 3 / 4))',
-    `  text=$({ echo '(truncated)'; printf '%s\\n' "$out" | tail -n "$lines"; } | gzip | base64)`,
-    'done',
-    'echo "$text"',
-  ].join('\n');
-}
-
-/** A failed command, or a compromised node, returns other text. */
-function decompressed(output: string): string {
-  try {
-    return gunzipSync(Buffer.from(output, 'base64'), { maxOutputLength: MAX_TEXT }).toString('utf8');
-  } catch {
-    return output;
-  }
-}
-
-/** Splits the output of {@link journalLine} into lines and the final cursor. */
-export function readJournal(output: string): { readonly lines: readonly string[]; readonly cursor: string | null } {
-  const lines = decompressed(output)
-    .split('\n')
-    .filter((line) => line !== '' && line !== '-- No entries --');
-  const last = /^-- cursor: (.+)$/.exec(lines.at(-1) ?? '');
-  return { lines: last === null ? lines : lines.slice(0, -1), cursor: last?.[1] ?? null };
 }
 
 function print(

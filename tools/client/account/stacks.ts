@@ -3,10 +3,13 @@ import {
   type CloudFormationClient,
   DescribeStackEventsCommand,
   DescribeStacksCommand,
+  ListStackResourcesCommand,
   type Stack,
   type StackEvent,
+  type StackResourceSummary,
 } from '@aws-sdk/client-cloudformation';
 import { classify } from '../../../aws/errors.js';
+import { allOf } from '../../../aws/pages.js';
 
 const MAX_EVENT_PAGES = 20;
 
@@ -20,6 +23,19 @@ export async function findStack(cloudformation: CloudFormationClient, id: string
     throw error;
   }
 }
+
+/** Returns all stacks of the Region that are not deleted. */
+export const listStacks = (cloudformation: CloudFormationClient): Promise<Stack[]> =>
+  allOf(
+    (NextToken) => cloudformation.send(new DescribeStacksCommand({ NextToken })),
+    ({ Stacks = [] }) => Stacks,
+  );
+
+export const stackResources = (cloudformation: CloudFormationClient, id: string): Promise<StackResourceSummary[]> =>
+  allOf(
+    (NextToken) => cloudformation.send(new ListStackResourcesCommand({ StackName: id, NextToken })),
+    ({ StackResourceSummaries = [] }) => StackResourceSummaries,
+  );
 
 export const tagsOf = (stack: Stack | null): Readonly<Record<string, string>> =>
   Object.fromEntries((stack?.Tags ?? []).map(({ Key, Value }) => [Key ?? '', Value ?? '']));
