@@ -78,7 +78,7 @@ function addCluster(stack: Stack, settings: Settings, role?: iam.Role): SynktiCl
     workload: Workload.tasks({
       python: settings.python,
       ...('instanceTypes' in nodes && {
-        gpuMemory: Size.gibibytes(nodes.gpuMemoryGiB),
+        gpuMemory: nodes.gpuMemoryGiB === undefined ? undefined : Size.gibibytes(nodes.gpuMemoryGiB),
         maxTasksPerNode: nodes.maxTasksPerNode,
       }),
       systemPackages: [...BASE_PACKAGES, ...settings.systemPackages],
@@ -232,7 +232,7 @@ export interface Settings {
   /** A cluster without GPUs states its largest task, and one with GPUs lists its instance types. */
   readonly nodes:
     | { readonly cpus: number; readonly memoryGiB: number }
-    | { readonly instanceTypes: readonly string[]; readonly gpuMemoryGiB: number; readonly maxTasksPerNode: number };
+    | { readonly instanceTypes: readonly string[]; readonly gpuMemoryGiB?: number; readonly maxTasksPerNode: number };
   readonly maxNodes: number;
   readonly totalVCpuMax: number;
   /** A node without tasks stays for this long. Without this, the time depends on the node's price. */

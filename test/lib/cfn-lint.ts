@@ -12,6 +12,7 @@ import { DEFAULTS } from '../../tools/client/up/settings.js';
 import { ALL } from '../../tools/client/verify/experiments.js';
 import { templateFor } from '../../tools/client/verify/template.js';
 import { APPS } from './apps.js';
+import { endToEndStacks } from './end-to-end-app.js';
 import { EXAMPLES } from './examples.js';
 import { PLAIN, stackOfUp, TEAM } from './up-app.js';
 
@@ -60,6 +61,7 @@ function lint(folder: string): number {
   const templates = [
     ...synthesize(folder),
     verifyTemplate(folder),
+    ...Object.values(endToEndStacks(join(folder, 'end-to-end'))).map(({ path }) => path),
     upTemplate(join(folder, 'up'), PLAIN),
     upTemplate(join(folder, 'team'), TEAM),
   ];

@@ -1,11 +1,24 @@
 import type { Command } from 'commander';
+import { UserError } from '../../core/text/user-error.js';
+import { chosenSteps, STEP_NAMES } from '../client/end-to-end/steps.js';
 import { ALL, chosenExperiments } from '../client/verify/experiments.js';
 import { addSessionOptions } from './flags.js';
 import { writeOut } from './terminal.js';
-import type { VerifyFlags } from './verify/verify.js';
+import type { EndToEndFlags } from './verify/end-to-end.js';
+
+interface Flags extends EndToEndFlags {
+  readonly endToEnd?: boolean;
+  readonly only?: string;
+  readonly permissions?: boolean;
+}
+
+const ARCHIVE = 'synkti-end-to-end.zip';
 
 const EXAMPLES = `
 Examples:
+  # Deploy Synkti, test what it promises, and delete it again.
+  synkti verify-aws --end-to-end
+  synkti verify-aws --end-to-end --gpus L4 --dry-run
   # Show the experiments, their cost and duration.
   synkti verify-aws --dry-run
   # Run two experiments that need no instance.
@@ -17,7 +30,9 @@ Examples:
   synkti rehearse --aws-behavior aws-behavior.json
 
 Exit codes: 0 every experiment has an answer; 1 one has none, or a step failed;
-2 invalid arguments, credentials, or permissions; 130 canceled (Ctrl-C).`;
+2 invalid arguments, credentials, or permissions; 130 canceled (Ctrl-C). With
+--end-to-end: 0 every step has passed; 1 one has failed; 3 none has failed,
+but one was skipped.`;
 
 /** `synkti verify-aws`: finds out how AWS answers where its documentation says nothing. */
 export function register(program: Command): void {
@@ -26,15 +41,30 @@ export function register(program: Command): void {
     .description(
       'Runs short experiments in your own account, and prints which assumptions about AWS hold. It shows cost and duration first and asks for consent. It deletes everything that it creates.',
     )
-    .option('--only <names>', `Run these experiments only: ${ALL.join(',')}.`)
+    .option('--end-to-end', 'Instead of the experiments, deploy real clusters, and test jobs, services, and releases.')
+    .option('--gpus <models>', 'With --end-to-end, also test a task on one of these GPU models, such as L4,A10G.')
+    .option(
+      '--only <names>',
+      `Run these experiments only: ${ALL.join(',')}. With --end-to-end, these steps: ${STEP_NAMES.join(',')}.`,
+    )
     .option('--dry-run', 'Show the plan and do nothing.')
     .option('-y, --yes', 'Run without asking.')
     .option('--clean-up', 'Remove the resources of earlier runs.')
     .option('--permissions', 'Print the IAM policy that the command needs.')
-    .option('--output <file>', 'Write the report to this file.', 'aws-behavior.json');
+    .option(
+      '--output <file>',
+      `Write the report to this file. With --end-to-end, the default is ${ARCHIVE}.`,
+      'aws-behavior.json',
+    );
   addSessionOptions(command)
     .addHelpText('after', EXAMPLES)
-    .action(async (flags: VerifyFlags & { readonly only?: string; readonly permissions?: boolean }) => {
+    .action(async (flags: Flags) => {
+      if (flags.endToEnd === true) {
+        return testEndToEnd(
+          command.getOptionValueSource('output') === 'default' ? { ...flags, output: ARCHIVE } : flags,
+        );
+      }
+      if (flags.gpus !== undefined) throw new UserError('--gpus needs --end-to-end.');
       const names = chosenExperiments(flags.only?.split(',').map((name) => name.trim()) ?? []);
       if (flags.permissions === true) {
         const { permissionsFor } = await import('../client/verify/permissions.js');
@@ -44,4 +74,14 @@ export function register(program: Command): void {
       const { verifyAws } = await import('./verify/verify.js');
       process.exitCode = await verifyAws(flags, names);
     });
+}
+
+async function testEndToEnd(flags: Flags): Promise<void> {
+  const steps = chosenSteps(flags.only, flags.gpus);
+  if (flags.permissions === true) {
+    const { END_TO_END_POLICY } = await import('../client/end-to-end/permissions.js');
+    writeOut(`${JSON.stringify(END_TO_END_POLICY, null, 2)}\n`);
+    return;
+  }
+  process.exitCode = await (await import('./verify/end-to-end.js')).endToEnd(flags, steps);
 }

@@ -24,11 +24,34 @@ export interface PreparedApp {
 }
 
 export async function prepareApp(cluster: UpCluster, own: OwnPackage, signal: AbortSignal): Promise<PreparedApp> {
+  const modules = await findCdk(own, signal);
+  writeError('Preparing the deployment, and checking your account.\n');
+  const files = { ...appFiles(appInput(cluster)), 'cdk.context.json': appContext(cluster) };
+  const { directory, remove } = await synthesizeFiles(files, cluster, own, modules);
+  const cdk: PreparedApp['cdk'] = (session, ...words) =>
+    withEnvironment(session, (env) =>
+      succeeds(process.execPath, [cdkProgram(modules), ...words], { cwd: dirname(directory), env, signal }),
+    );
+  return { directory, cdk, remove };
+}
+
+/** Returns the folder node_modules with the pinned CDK, and installs it if it is missing. @throws UserError */
+export async function findCdk(own: OwnPackage, signal: AbortSignal): Promise<string> {
   if (!existsSync(join(own.root, 'dist/lib/index.js'))) {
     throw new UserError(`This copy of Synkti lacks the construct. In ${own.root}, run:\n  npm run prepack`);
   }
-  const modules = join(await installCdk(own, signal), 'node_modules');
-  writeError('Preparing the deployment, and checking your account.\n');
+  return join(await installCdk(own, signal), 'node_modules');
+}
+
+export const cdkProgram = (modules: string): string => join(modules, 'aws-cdk/bin/cdk');
+
+/** Synthesizes the app that `node app.mjs` runs, in a temporary folder. @param files their texts by their paths */
+export async function synthesizeFiles(
+  files: Readonly<Record<string, string>>,
+  place: Pick<UpCluster, 'account' | 'region'>,
+  own: OwnPackage,
+  modules: string,
+): Promise<Omit<PreparedApp, 'cdk'>> {
   const folder = mkdtempSync(join(tmpdir(), 'synkti-up-'));
   const remove = (): void => rmSync(folder, { recursive: true, force: true });
   try {
@@ -37,23 +60,23 @@ export async function prepareApp(cluster: UpCluster, own: OwnPackage, signal: Ab
       cpSync(join(own.root, path), join(folder, 'node_modules/synkti', path), { recursive: true, dereference: true });
     }
     for (const name of Object.keys(own.peers)) symlinkSync(join(modules, name), join(folder, 'node_modules', name));
-    const files = { ...appFiles(appInput(cluster)), 'cdk.context.json': appContext(cluster) };
-    for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
-    const made = await synthesize(`${shellWord(process.execPath)} app.mjs`, folder, cluster.region, cluster);
+    for (const [name, text] of Object.entries(files)) {
+      mkdirSync(dirname(join(folder, name)), { recursive: true });
+      writeFileSync(join(folder, name), text);
+    }
+    const made = await synthesize(`${shellWord(process.execPath)} app.mjs`, folder, place.region, place);
     const directory = join(folder, 'cdk.out');
     renameSync(made.directory, directory);
-    const program = join(modules, 'aws-cdk/bin/cdk');
-    const cdk: PreparedApp['cdk'] = async (session, ...words) => {
-      const { config } = await session.client('sts');
-      return withCredentials(config.credentials, environmentOf(session), (env) =>
-        succeeds(process.execPath, [program, ...words], { cwd: folder, env, signal }),
-      );
-    };
-    return { directory, cdk, remove };
+    return { directory, remove };
   } catch (error) {
     remove();
     throw error;
   }
+}
+
+/** Calls `work` with an environment in which the CDK, or Synkti itself, uses the session's account and Region. */
+export async function withEnvironment<T>(session: Session, work: (env: NodeJS.ProcessEnv) => Promise<T>): Promise<T> {
+  return withCredentials((await session.client('sts')).config.credentials, environmentOf(session), work);
 }
 
 /** Returns the folder of the installation. It gets its name last, so that no command finds half of one. */

@@ -29,7 +29,7 @@ export function quotaGroup(instanceType: string, capacityType: CapacityType): st
   return first.toUpperCase();
 }
 
-function quotaOf(group: string, capacityType: CapacityType, quotas: readonly Quota[]): Quota | null {
+export function quotaOf(group: string, capacityType: CapacityType, quotas: readonly Quota[]): Quota | null {
   const named = (name: string) =>
     quotas.find((quota) => quota.name.startsWith(`${capacityType === 'spot' ? 'All' : 'Running On-Demand'} ${name} `));
   // Some Regions have one spot quota for all P types.

@@ -97,6 +97,10 @@ export const stopExperiment = async (session: Session, id: string): Promise<Expe
 export const deleteTemplate = async (session: Session, id: string): Promise<void> =>
   void (await call(session, 'DeleteExperimentTemplate', 'DELETE', `/experimentTemplates/${id}`));
 
+/** Makes a call that changes nothing. @throws if the caller, the account, or the Region cannot use FIS */
+export const probeFis = async (session: Session): Promise<void> =>
+  void (await call(session, 'ListExperimentTemplates', 'GET', '/experimentTemplates'));
+
 type Json = Readonly<Record<string, unknown>>;
 
 const at = (json: Json, key: string): Json => (json[key] ?? {}) as Json;

@@ -1,0 +1,56 @@
+# Tests Synkti in a real AWS account, which costs about a dollar. A maintainer starts it by hand.
+# CONTRIBUTING.md describes the environment and the role that it needs.
+name: end-to-end
+on:
+  workflow_dispatch:
+    inputs:
+      region:
+        description: AWS Region
+        default: us-east-2
+        required: true
+      gpus:
+        description: GPU models to test, such as L4,A10G. Leave it empty to test none.
+        default: ""
+permissions:
+  contents: read
+# Two runs would compete for the account's quotas, and the clean-up of one would delete the other.
+concurrency: end-to-end
+jobs:
+  test:
+    runs-on: ubuntu-latest
+    # The role trusts only this environment, whose reviewers must approve each run.
+    environment: aws-test
+    permissions:
+      contents: read
+      id-token: write
+    timeout-minutes: 350
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.12"
+      - run: pip install .
+      - uses: aws-actions/configure-aws-credentials@v4
+        with:
+          role-to-assume: ${{ secrets.AWS_TEST_ROLE }}
+          aws-region: ${{ inputs.region }}
+          role-duration-seconds: 21600
+          mask-aws-account-id: true
+      - name: Run the test
+        env:
+          GPUS: ${{ inputs.gpus }}
+        run: synkti verify-aws --end-to-end --yes ${GPUS:+--gpus "$GPUS"} --output "$RUNNER_TEMP/end-to-end.zip"
+      - if: always()
+        uses: actions/upload-artifact@v4
+        with:
+          name: end-to-end
+          path: ${{ runner.temp }}/end-to-end.zip
+          retention-days: 14
+      - name: Remove what a canceled run has left
+        if: always()
+        run: synkti verify-aws --end-to-end --clean-up

@@ -1,0 +1,125 @@
+/** Faults that a real account could have. Each must fail exactly the named checks, and leave its cause in the archive. */
+import type { AwsEmulator } from '../../../tools/emulator/index.js';
+import type { AccountOptions } from './account.js';
+
+export interface Fault extends AccountOptions {
+  /** The steps that run. */
+  readonly only: string;
+  /** This is called ten times a second, so it can wait for a resource. */
+  readonly plant?: (aws: AwsEmulator, output: string) => void;
+  /** These match the failed checks, as `step: text`. */
+  readonly fails: readonly RegExp[];
+  /** This matches a file of the archive. */
+  readonly evidence: RegExp;
+}
+
+/** Attaches a service control policy that denies an action to the roles with this word in their name. */
+export function deny(aws: AwsEmulator, role: string, Action: string, Resource = '*'): void {
+  const Condition = { ArnLike: { 'aws:PrincipalArn': `arn:aws:iam::*:role/*${role}*` } };
+  const Content = { Version: '2012-10-17', Statement: [{ Effect: 'Deny', Action, Resource, Condition }] };
+  const properties = { Type: 'SERVICE_CONTROL_POLICY', Name: 'Company', TargetIds: [aws.iam.accountId], Content };
+  const policy = {
+    logicalId: 'Policy',
+    type: 'AWS::Organizations::Policy',
+    physicalId: 'p-1',
+    attributes: {},
+    memo: {},
+  };
+  aws.declared.set(Action, () => [{ ...policy, properties }]);
+}
+
+export function disableRules(aws: AwsEmulator, name: RegExp): void {
+  for (const rule of aws.bus.rules()) {
+    if (name.test(rule.Name) && rule.State === 'ENABLED') aws.bus.putRule({ ...rule, State: 'DISABLED' });
+  }
+}
+
+export const FAULTS: Readonly<Record<string, Fault>> = {
+  'a function may not read the spec': {
+    only: 'job',
+    plant: (aws) => deny(aws, 'Lifecycle', 'ssm:GetParameter'),
+    fails: [/^job: synkti up creates/],
+    // Only a stack that was not rolled back still has this log.
+    evidence: /"service":"lifecycle".*ssm:GetParameter/,
+  },
+  'the package index is down': {
+    only: 'job',
+    indexStatus: 503,
+    fails: [/^job: A task starts/],
+    evidence: /503/,
+  },
+  'nodes may not download their agent': {
+    only: 'job',
+    plant: (aws) => deny(aws, 'NodeRole', 's3:GetObject', 'arn:aws:s3:::cdk-*'),
+    fails: [/^job: A task starts/],
+    evidence: /This node cannot boot/,
+  },
+  'nodes may not store checkpoints': {
+    only: 'job',
+    plant: (aws) => deny(aws, 'NodeRole', 's3:PutObject', 'arn:aws:s3:::*/tasks/checkpoints/*'),
+    fails: [/^job: .* an interruption/, /^job: .* a crash/],
+    evidence: /checkpoint-failed.*AccessDenied/,
+  },
+  'the account has a hidden limit of zero Spot Instances': {
+    only: 'job',
+    plant: (aws) => void aws.setCapacity({ capacityType: 'spot' }, 0, 'MaxSpotInstanceCountExceeded'),
+    fails: [/^job: .* an interruption/],
+    evidence: /MaxSpotInstanceCountExceeded/,
+  },
+  'a function may not create the first nodes': {
+    only: 'service,cloudwatch',
+    plant: (aws) => deny(aws, 'Lifecycle', 'ec2:CreateFleet'),
+    fails: [/^service: A container serves/],
+    evidence: /"action": "ec2:CreateFleet"/,
+  },
+  'the load balancer is slow to deregister': {
+    only: 'service',
+    deregistrationLagMs: 60_000,
+    fails: [/^service: No request fails/],
+    evidence: /status 50\d/,
+  },
+  'the rule for interruption notices is disabled': {
+    only: 'fallback,cloudwatch',
+    plant: (aws) => disableRules(aws, /Interruptions/),
+    fails: [/^fallback: A function launches/],
+    evidence: /Interruptions.*\n?.*DISABLED/,
+  },
+  'new nodes lose access to the key of their gossip': {
+    only: 'releases',
+    plant: (aws, output) => output.includes('A good version') && deny(aws, 'NodeRole', 'secretsmanager:GetSecretValue'),
+    fails: [/^releases: A good version/, /^releases: A bad version/],
+    evidence: /"action": "secretsmanager:GetSecretValue"/,
+  },
+  'functions may not publish events': {
+    only: 'cloudwatch',
+    plant: (aws) => deny(aws, 'Fallback', 'events:PutEvents'),
+    fails: [/^cloudwatch: Events/],
+    evidence: /"action": "events:PutEvents"/,
+  },
+  'nodes may not write logs': {
+    only: 'cloudwatch',
+    plant: (aws) => deny(aws, 'NodeRole', 'logs:CreateLogStream'),
+    fails: [/^cloudwatch: The logs/],
+    evidence: /"action": "logs:CreateLogStream"/,
+  },
+  'CloudWatch complains about a widget': {
+    only: 'cloudwatch',
+    plant: ({ dashboards }) => {
+      for (const [name, body] of dashboards) dashboards.set(name, body.replaceAll('"type":"log",', ''));
+    },
+    fails: [/^cloudwatch: CloudWatch accepts/],
+    evidence: /widgets\/\d+/,
+  },
+  'the function that deletes a cluster may not end its nodes': {
+    only: 'cloudwatch',
+    plant: (aws) => deny(aws, 'Lifecycle', 'ec2:TerminateInstances'),
+    fails: [/^deletion: The deletion of the web cluster/],
+    evidence: /"action": "ec2:TerminateInstances"/,
+  },
+  'the timer may not list instances': {
+    only: 'job',
+    plant: (aws) => deny(aws, 'timer-Role', 'ec2:DescribeInstances'),
+    fails: [/^timer: /],
+    evidence: /"action": "ec2:DescribeInstances"/,
+  },
+};

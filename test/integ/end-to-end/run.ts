@@ -1,0 +1,184 @@
+/**
+ * Tests the end-to-end test. Run it after `npm run prepack`, with one of these arguments:
+ *
+ *     faults [TEXT]      each planted fault, or those with the text in their name. SYNKTI_TEST_ARCHIVES keeps the archives
+ *     accounts [TEXT]    healthy accounts with other limits, Ctrl-C, and the timer
+ *     boot               all steps on booted nodes, as root with Docker
+ */
+import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { inParallel } from '../../../aws/parallel.js';
+import { zip } from '../../../aws/zip.js';
+import { openBoot } from '../../../tools/rehearsal/boot/network.js';
+import { buildImage } from '../../agent/drivers/engine.js';
+import { check, say } from '../journeys/shell.js';
+import { type Account, type AccountOptions, downloadWheels, openAccount } from './account.js';
+import { deny, disableRules, FAULTS, type Fault } from './faults.js';
+
+async function inAccount(options: AccountOptions, act: (account: Account) => Promise<void>): Promise<void> {
+  const account = await openAccount(options);
+  await act(account).finally(account.close);
+}
+
+async function until(holds: () => boolean): Promise<void> {
+  for (const end = Date.now() + 1_200_000; !holds(); await sleep(200))
+    if (Date.now() > end) throw new Error(`Never: ${holds}`);
+}
+
+/** Checks the exit code, the verdicts, and that the emulator has nothing left. */
+async function expectEnd(
+  account: Account,
+  run: ReturnType<Account['start']>,
+  code: number,
+  steps: object,
+): Promise<void> {
+  check((await run.code) === code, `the exit code is ${code}`, run.output);
+  const wanted = JSON.stringify({ timer: 'passed', ...steps, deletion: 'passed' });
+  check(JSON.stringify(account.report().steps) === wanted, `the steps are ${wanted}`, run.output);
+  check(account.leftovers().length === 0, 'nothing is left', account.leftovers().join('\n'));
+  const leaked = Object.entries(account.files()).filter(([, text]) => /123456789012|someone@example/.test(text));
+  check(leaked.length === 0, 'the archive names neither the account nor the user', leaked.map(([path]) => path).join());
+}
+
+const plantFault = (name: string, fault: Fault): Promise<void> =>
+  inAccount(fault, async (account) => {
+    const run = account.start('--yes', '--only', fault.only);
+    const planter = setInterval(() => fault.plant?.(account.aws, run.output), 100);
+    const code = await run.code.finally(() => clearInterval(planter));
+    const kept = process.env.SYNKTI_TEST_ARCHIVES;
+    if (kept) copyFileSync(account.archive, join(kept, `${name}.zip`));
+    const failed = account
+      .report()
+      .checks.flatMap(({ step, text, verdict }) => (verdict === 'failed' ? `${step}: ${text}` : []));
+    const isRight = failed.length === fault.fails.length && fault.fails.every((one, at) => one.test(failed[at] ?? ''));
+    check(code === 1 && isRight, `${name}: only ${fault.fails.join(' and ')} fails`, run.output);
+    check(
+      Object.values(account.files()).some((text) => fault.evidence.test(text)),
+      `${name}: the archive has the cause`,
+    );
+    check(account.leftovers().length === 0, `${name}: nothing is left`, account.leftovers().join('\n'));
+  });
+
+const ALL_PASSED = { job: 'passed', service: 'passed', fallback: 'passed', releases: 'passed', cloudwatch: 'passed' };
+
+/** Stands in for PyTorch and the driver. It shows that the step's own code runs, but nothing about a real GPU. */
+function fakeGpu(folder: string): AccountOptions {
+  const files = {
+    'torch.py': `import types
+class Ones:
+    def __init__(self, rows, columns, device): self.rows = rows
+    def __matmul__(self, other): return self
+    def min(self): return self
+    def item(self): return self.rows
+ones = Ones
+cuda = types.SimpleNamespace(get_device_name=lambda: "a stand-in")
+`,
+    'torch-2.dist-info/METADATA': 'Metadata-Version: 2.1\nName: torch\nVersion: 2\n',
+    'torch-2.dist-info/WHEEL': 'Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n',
+    'torch-2.dist-info/RECORD': '',
+  };
+  const smi =
+    '#!/bin/sh\ncase "$1" in *total*) echo 23034; exit;; esac\nwhile echo "0, 90, 100, NVIDIA L4"; do sleep 2; done\n';
+  writeFileSync(join(folder, 'nvidia-smi'), smi, { mode: 0o755 });
+  const wheel = zip(Object.entries(files).map(([path, text]) => ({ path, bytes: Buffer.from(text) })));
+  return { wheels: { 'torch-2-py3-none-any.whl': wheel }, nodePrograms: folder };
+}
+
+const ACCOUNTS: Readonly<Record<string, () => Promise<void>>> = {
+  'a new account on the Free plan passes, and skips the GPU': () =>
+    inAccount({}, async (account) => {
+      account.aws.setLock({ kind: 'free-plan', isPerPool: false });
+      await expectEnd(account, account.start('--yes', '--gpus', 'L4'), 3, { ...ALL_PASSED, gpu: 'skipped' });
+      check(account.report().substitutedTypes?.includes('m7i-flex.large') === true, 'the report names the types');
+    }),
+  'without FIS, the job survives its crash, but its step is skipped': () =>
+    inAccount({}, async (account) => {
+      deny(account.aws, 'tester', 'fis:*');
+      const run = account.start('--yes', '--only', 'job,fallback');
+      await expectEnd(account, run, 3, { job: 'skipped', fallback: 'skipped' });
+      check(/PASSED +job: The job .* a crash/.test(run.output), 'the other checks have run', run.output);
+    }),
+  'a GPU task passes with stand-ins': async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'synkti-gpu-'));
+    await inAccount({ ...fakeGpu(folder), hasQuotas: false }, (account) =>
+      expectEnd(account, account.start('--yes', '--only', 'gpu', '--gpus', 'L4'), 0, { gpu: 'passed' }),
+    ).finally(() => rmSync(folder, { recursive: true }));
+  },
+  'Ctrl-C keeps the evidence, and deletes the rest': () =>
+    inAccount({}, async (account) => {
+      const run = account.start('--yes');
+      await until(() => account.aws.instances().some(({ state }) => state === 'running'));
+      run.signal('SIGINT');
+      check((await run.code) === 130, 'the exit code is 130', run.output);
+      check('job/nodes.json' in account.files(), 'the archive has the cluster');
+      check(!Object.values(account.report().steps).includes('failed'), 'no step counts as failed', run.output);
+      check(account.leftovers().length === 0, 'nothing is left', account.leftovers().join('\n'));
+    }),
+  '--clean-up removes a run that was killed': () =>
+    inAccount({}, async (account) => {
+      const run = account.start('--yes', '--only', 'job');
+      await until(() => account.aws.instances().some(({ state }) => state === 'running'));
+      run.signal('SIGKILL');
+      check(
+        (await account.start('--clean-up', '--dry-run').code) === 0 && account.leftovers().length > 0,
+        'a dry run keeps it',
+      );
+      const cleaning = account.start('--clean-up');
+      check((await cleaning.code) === 0 && account.leftovers().length === 0, 'nothing is left', cleaning.output);
+    }),
+  "the timer removes a run that was killed, although Synkti's functions can do nothing": () =>
+    inAccount({}, async ({ aws, start, leftovers }) => {
+      // The function gets a deadline three minutes ahead instead of three hours.
+      const create = aws.functions.create.bind(aws.functions);
+      aws.functions.create = (settings) => {
+        const { Variables = {} } = settings.Environment ?? {};
+        const DEADLINE = new Date(Date.now() + 180_000).toISOString();
+        return create(
+          'DEADLINE' in Variables ? { ...settings, Environment: { Variables: { ...Variables, DEADLINE } } } : settings,
+        );
+      };
+      const run = start('--yes', '--only', 'service');
+      await until(() => run.output.includes('No request fails'));
+      run.signal('SIGKILL');
+      deny(aws, 'Fallback', '*');
+      disableRules(aws, /Fallback/);
+      check(
+        aws.instances().some(({ state }) => state === 'running'),
+        'the nodes outlive the command',
+      );
+      await until(() => leftovers().length === 0);
+      say('PASS  the timer has removed everything, including itself');
+    }),
+};
+
+async function onBootedNodes(): Promise<void> {
+  buildImage('public.ecr.aws/nginx/nginx:1.29', 'CMD ["/bin/httpd", "-f", "-v", "-p", "80", "-h", "/"]');
+  const boot = await openBoot(true);
+  if (typeof boot === 'number') process.exit(boot);
+  await inAccount({ boot }, (account) => expectEnd(account, account.start('--yes'), 0, ALL_PASSED));
+}
+
+const [kind = '', text = ''] = process.argv.slice(2);
+const groups: Readonly<Record<string, Readonly<Record<string, () => Promise<void>>>>> = {
+  faults: Object.fromEntries(Object.entries(FAULTS).map(([name, fault]) => [name, () => plantFault(name, fault)])),
+  accounts: ACCOUNTS,
+  boot: { 'all steps pass on booted nodes': onBootedNodes },
+};
+const chosen = Object.entries(groups[kind] ?? {}).filter(([name]) => new RegExp(text).test(name));
+check(chosen.length > 0, 'the arguments select a test');
+downloadWheels();
+// They mostly wait.
+await inParallel(
+  chosen,
+  ([name, act]) =>
+    act().then(
+      () => say(`DONE  ${name}`),
+      (error: Error) => {
+        say(`FAIL  ${name}\n${error.stack}`);
+        process.exitCode = 1;
+      },
+    ),
+  { atOnce: 3 },
+);

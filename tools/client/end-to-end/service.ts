@@ -1,0 +1,208 @@
+/** The steps of the end-to-end test that share the cluster with a container: the service, the fallback, and releases. */
+
+import { nextGeneration, slotLabel } from '../../../core/cloud/slot-generation.js';
+import { shellWord } from '../../../core/text/split-command.js';
+import { embeddedFile } from '../../embedded/files.js';
+import { findStack } from '../account/stacks.js';
+import { readLaunches } from '../incidents/read.js';
+import { isRehearsal } from '../up/emulated-bootstrap.js';
+import type { OpsNode } from '../view/answers.js';
+import { readNodes } from '../view/read.js';
+import { isReplacement } from '../view/view.js';
+import { testCloudWatch } from './cloudwatch.js';
+import { crash, interrupt, onNode, stopAgent } from './faults.js';
+import { clusterOf, stackOf } from './names.js';
+import { SERVICE_NODES } from './plan.js';
+import type { RequestCounts } from './programs/requests.js';
+import { appOf, deploy, deployed, failureReason, type Outputs } from './stacks.js';
+import type { Step } from './steps.js';
+import { expect, issuesText, NotYet, type TestRun } from './test-run.js';
+
+export const SERVICE_STEPS: readonly Step[] = ['service', 'fallback', 'releases', 'cloudwatch'];
+
+export async function testService(test: TestRun, timer: Outputs): Promise<void> {
+  const { steps, obstacles } = test.plan;
+  const [first = 'service'] = SERVICE_STEPS.filter((step) => steps.includes(step) && obstacles[step] === undefined);
+  let outputs: Outputs = {};
+  const create = async (): Promise<string> => {
+    outputs = await deployed(
+      test,
+      'web',
+      'cdk deploy',
+      await deploy(test, appOf(test, 'web', { version: '1' }), '--no-rollback'),
+    );
+    return (await settled(test)).map(({ instanceType, lifecycle }) => `${instanceType} (${lifecycle})`).join(', ');
+  };
+  const isNeeded = steps.includes(first) && obstacles[first] === undefined;
+  const isUp = isNeeded && (await test.check(first, `A container serves on ${SERVICE_NODES} nodes`, create));
+  /** A cluster that an earlier check has left broken says nothing about the next one. */
+  const check = async (
+    step: Step,
+    text: string,
+    work: (nodes: OpsNode[]) => Promise<string>,
+    obstacle?: string,
+  ): Promise<boolean> => {
+    if (!steps.includes(step)) return false;
+    const reason = obstacles[step] ?? obstacle ?? (!isUp && 'the service could not be deployed');
+    const nodes = reason
+      ? []
+      : await settled(test).catch((error: Error) => `the service has not recovered. ${error.message}`);
+    const isReady = typeof nodes !== 'string';
+    return test.check(step, text, () => work(isReady ? nodes : []), isReady ? reason : nodes);
+  };
+  await check(
+    'service',
+    'No request fails in an interruption',
+    (nodes) => underLoad(test, outputs, nodes),
+    obstacles.interruptions,
+  );
+  const hasReplaced = await check('service', 'A crashed node is replaced', (nodes) => afterCrash(test, nodes));
+  await check('fallback', 'A function launches exactly one replacement for a node whose agent is stopped', (nodes) =>
+    withoutAgent(test, nodes),
+  );
+  await check('releases', 'A good version rolls out', (nodes) => rollOut(test, nodes));
+  await check('releases', 'A bad version rolls back', () => rollBack(test));
+  if (!steps.includes('cloudwatch')) return;
+  const events = ['DeploymentCompleted', ...(hasReplaced ? ['NodeReplaced'] : [])];
+  await testCloudWatch(
+    test,
+    { outputs, timer, events },
+    obstacles.cloudwatch ?? (!isUp && 'the service could not be deployed'),
+  );
+}
+
+const webCluster = ({ plan }: TestRun): string => clusterOf(plan.run, 'web');
+
+/** Waits until each slot has exactly one node, which serves the deployed version and is none of `gone`. Returns the oldest first. */
+function settled(test: TestRun, gone: readonly OpsNode[] = [], minutes = 15): Promise<OpsNode[]> {
+  return test.until(minutes, async () => {
+    const view = await test.view(webCluster(test));
+    const rows = view.nodes.filter(({ condition }) => condition !== 'ending');
+    const good = rows.filter(
+      ({ node, condition, old }) =>
+        condition === 'serving' && old !== true && !gone.some(({ instanceId }) => instanceId === node.instanceId),
+    );
+    if (rows.length === SERVICE_NODES && good.length === SERVICE_NODES && view.unknownHealth === null) {
+      return good.map(({ node }) => node).sort((a, b) => a.launchTimeMs - b.launchTimeMs);
+    }
+    const states = rows.map(
+      ({ node, condition, old }) => `${node.instanceId} is ${condition}${old ? ' and outdated' : ''}`,
+    );
+    return new NotYet(`${states.join(', ') || 'There is no node'}. ${issuesText(view)}`);
+  });
+}
+
+function spotNode(nodes: readonly OpsNode[]): OpsNode {
+  const node = nodes.find(({ lifecycle }) => lifecycle === 'spot');
+  expect(node !== undefined, 'All nodes are On-Demand, so no Spot launch has succeeded. See web/slots.jsonl.');
+  return node;
+}
+
+/** Returns the replacement of a node, and who has launched it. @throws Failure unless there is exactly one */
+async function onlyReplacement(test: TestRun, lost: OpsNode): Promise<{ readonly node: OpsNode; readonly by: string }> {
+  await settled(test, [lost]);
+  const { spec } = await test.view(webCluster(test));
+  const later = (await readNodes(test.session, spec)).filter(({ slotLaunch }) =>
+    isReplacement(slotLaunch, lost.slotLaunch),
+  );
+  const [node] = later;
+  const ids = later.map(({ instanceId }) => instanceId).join(', ');
+  expect(
+    later.length === 1 && node !== undefined && lost.slotLaunch !== null,
+    `${lost.instanceId} got ${later.length} replacements: ${ids}.`,
+  );
+  const next = nextGeneration(lost.slotLaunch);
+  const record = (await readLaunches(test.session, spec.bucket, [next])).get(slotLabel(next));
+  return { node, by: record?.by ?? 'unknown' };
+}
+
+const RATE = 10;
+
+/** One node sends requests to the internal load balancer while the other is interrupted. */
+async function underLoad(test: TestRun, outputs: Outputs, nodes: readonly OpsNode[]): Promise<string> {
+  const victim = spotNode(nodes);
+  const sender = nodes.find((node) => node !== victim)?.instanceId ?? '';
+  // The emulator moves the ports that require root.
+  const url = `http://${outputs.Address}:${(await isRehearsal(test.session)) ? 8080 : 80}/`;
+  const waitFor = (file: string): string => `for _ in $(seq 150); do [ -e ${file} ] && break; sleep 1; done`;
+  const start = [
+    'cd "$(mktemp -d)" && pwd || exit',
+    `echo ${Buffer.from(embeddedFile('end-to-end-requests.mjs')).toString('base64')} | base64 -d > requests.mjs`,
+    'node=$(command -v /usr/local/bin/synkti-node || command -v node)',
+    `nohup "$node" requests.mjs ${shellWord(url)} ${RATE} < /dev/null > log 2>&1 &`,
+    waitFor('started'),
+    '[ -e started ] || { touch stop; echo "No request has succeeded: $(cat problem log)" >&2; exit 1; }',
+  ];
+  const folder = shellWord((await onNode(test, sender, start.join('\n'))).trim());
+  const startMs = Date.now();
+  const complaints = await interrupt(test, webCluster(test), victim.instanceId).catch(async (error: unknown) => {
+    await onNode(test, sender, `touch ${folder}/stop`).catch(() => {});
+    throw error;
+  });
+  const needed = Math.ceil((0.8 * RATE * (Date.now() - startMs)) / 1_000);
+  const stop = [`cd ${folder} && touch stop || exit`, waitFor('result.json'), 'cat result.json && rm -r "$PWD"'];
+  const counts: RequestCounts = JSON.parse(await onNode(test, sender, stop.join('\n')));
+  test.files['web/requests.json'] = { sender, interrupted: victim.instanceId, ...counts };
+  const { sent, failed, failures } = counts;
+  expect(
+    failed === 0,
+    `${failed} of ${sent} requests have failed, the first at ${failures[0]?.time}: ${failures[0]?.problem}.${complaints}`,
+  );
+  expect(sent >= needed, `Only ${sent} requests were sent, but ${needed} are needed to cover the interruption.`);
+  return `All ${sent} requests have succeeded.${complaints}`;
+}
+
+async function afterCrash(test: TestRun, nodes: readonly OpsNode[]): Promise<string> {
+  // The next check needs a Spot node, and with a small quota, only the older node is one.
+  const victim = nodes.at(-1) as OpsNode;
+  const crashedMs = Date.now();
+  await crash(test, victim.instanceId);
+  const { node, by } = await onlyReplacement(test, victim);
+  test.measure('A replacement is launched after a crash', node.launchTimeMs - crashedMs, null);
+  test.measure('A new web node serves', Date.now() - node.launchTimeMs, '55 s, plus the installation of its packages');
+  expect(
+    by !== 'agent',
+    'The node has launched its own replacement, so EC2 has shut it down instead of ending it at once.',
+  );
+  return `The launcher was "${by}".`;
+}
+
+async function withoutAgent(test: TestRun, nodes: readonly OpsNode[]): Promise<string> {
+  const victim = spotNode(nodes);
+  await stopAgent(test, victim.instanceId);
+  const startMs = Date.now();
+  await interrupt(test, webCluster(test), victim.instanceId);
+  const { node, by } = await onlyReplacement(test, victim);
+  test.measure('A function launches after a notice', node.launchTimeMs - startMs, '30 s, plus the start of the drill');
+  expect(
+    by === 'interruption',
+    `The launcher of ${node.instanceId} was "${by}", and not the function that handles notices.`,
+  );
+  return `It has launched ${node.instanceId}.`;
+}
+
+async function rollOut(test: TestRun, before: readonly OpsNode[]): Promise<string> {
+  const startMs = Date.now();
+  await deployed(test, 'web', 'cdk deploy', await deploy(test, appOf(test, 'web', { version: '2' })));
+  await settled(test, before, 20);
+  test.measure('A version reaches all nodes', Date.now() - startMs, null);
+  return 'All nodes were replaced.';
+}
+
+async function rollBack(test: TestRun): Promise<string> {
+  const workloads = async (): Promise<string> => JSON.stringify((await test.view(webCluster(test))).spec.workloads);
+  const good = await workloads();
+  const { code } = await deploy(test, appOf(test, 'web', { version: 'bad' }));
+  expect(code !== 0, 'cdk deploy has succeeded, although the container exits at once.');
+  const status = (await findStack(await test.session.client('cloudformation'), stackOf(test.plan.run, 'web')))
+    ?.StackStatus;
+  const reason = (await failureReason(test, 'web')) ?? 'CloudFormation names no failure.';
+  expect(status?.startsWith('UPDATE_ROLLBACK_COMPLETE') === true, `The stack is in the state ${status}. ${reason}`);
+  expect(
+    /SynktiProof.*exit/s.test(reason),
+    `The deployment has failed, but not because the container exits. ${reason}`,
+  );
+  expect((await workloads()) === good, 'The spec still has the bad version.');
+  await settled(test);
+  return 'All nodes serve the previous version.';
+}

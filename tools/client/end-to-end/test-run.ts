@@ -1,0 +1,201 @@
+/** The state of one run of the end-to-end test, and what all of its steps need: commands, waits, and a record of their checks. */
+import { classify } from '../../../aws/errors.js';
+import { pause } from '../../../aws/pause.js';
+import { showSpan } from '../../../core/text/format.js';
+import { isObject, type JsonObject, jsonIn } from '../../../core/text/json.js';
+import { MINUTE_MS } from '../../../core/units.js';
+import type { Session } from '../account/session.js';
+import { openCluster } from '../cluster/open.js';
+import { withWaitingTasks } from '../status/waiting-tasks.js';
+import type { ClusterView } from '../view/view.js';
+import type { TestPlan } from './plan.js';
+import type { Step } from './steps.js';
+
+export interface Ended {
+  readonly code: number | null;
+  readonly stdout: string;
+  /** Both streams, in the order of their arrival. */
+  readonly output: string;
+}
+
+export interface CommandOptions {
+  readonly signal: AbortSignal;
+  readonly cwd?: string;
+  readonly onOutput?: (output: string) => void;
+}
+
+/** The programs that the test runs. They reject only if they cannot start, and the signal stops them. */
+export interface Programs {
+  /** This temporary folder is the default working directory. */
+  readonly folder: string;
+  /** Each command so far, with its output. */
+  readonly transcript: readonly string[];
+  /** These files replace `synkti up` on the Free plan. It is null in other accounts. */
+  readonly freePlanApp: Readonly<Record<string, string>> | null;
+  synkti(words: readonly string[], options: CommandOptions): Promise<Ended>;
+  /** Runs the CDK's command line, on the app with these files unless they are null. */
+  cdk(
+    files: Readonly<Record<string, string>> | null,
+    words: readonly string[],
+    options: CommandOptions,
+  ): Promise<Ended>;
+}
+
+export interface CheckResult {
+  readonly step: Step | 'timer' | 'deletion';
+  readonly text: string;
+  readonly verdict: 'passed' | 'failed' | 'skipped';
+  readonly detail: string;
+}
+
+export interface Measurement {
+  readonly what: string;
+  readonly seconds: number;
+  /** What docs/performance.md expects, or null if it has no figure. */
+  readonly estimate: string | null;
+}
+
+export interface RunOptions {
+  readonly session: Session;
+  readonly plan: TestPlan;
+  readonly programs: Programs;
+  readonly signal: AbortSignal;
+  readonly patience: number;
+  readonly onStart: (text: string) => void;
+  readonly onResult: (result: CheckResult) => void;
+}
+
+/** A wait is not over, for this reason. */
+export class NotYet {
+  readonly reason: string;
+
+  constructor(reason: string) {
+    this.reason = reason;
+  }
+}
+
+const POLL_MS = 3_000;
+export const NEVER = new AbortController().signal;
+
+/** Waits with time limits. */
+export class Waiter {
+  readonly session: Session;
+  readonly patience: number;
+  readonly signal: AbortSignal;
+
+  /**
+   * @param patience the factor for all time limits. It is below 1 for an emulator.
+   * @param signal ends the checks, but not the collection of evidence or the deletion
+   */
+  constructor(session: Session, patience: number, signal: AbortSignal) {
+    this.session = session;
+    this.patience = patience;
+    this.signal = signal;
+  }
+
+  /** Returns a signal that ends with the test, or after the time limit. */
+  limit(minutes: number, signal = this.signal): AbortSignal {
+    // Node.js can garbage-collect an `AbortSignal.timeout` inside `AbortSignal.any`.
+    const timeout = new AbortController();
+    setTimeout(() => timeout.abort(), minutes * MINUTE_MS * this.patience).unref();
+    return AbortSignal.any([signal, timeout.signal]);
+  }
+
+  /** Reads until there is a result. A call that has failed for a passing reason is repeated. @throws Error after the limit */
+  async until<T>(minutes: number, read: () => Promise<T | NotYet>, signal = this.signal): Promise<T> {
+    const [limit, startMs] = [this.limit(minutes, signal), Date.now()];
+    for (;;) {
+      const result = await read().catch((error: unknown) => {
+        if (error instanceof Failure || classify(error).kind === 'configuration') throw error;
+        return new NotYet(this.session.explain(error).message);
+      });
+      if (!(result instanceof NotYet)) return result;
+      if (limit.aborted) throw new Failure(`After ${showSpan(Date.now() - startMs)}: ${result.reason}`);
+      await pause(POLL_MS, limit);
+    }
+  }
+}
+
+export class TestRun extends Waiter {
+  readonly checks: CheckResult[] = [];
+  readonly times: Measurement[] = [];
+  /** The files of the archive. */
+  readonly files: Record<string, unknown> = {};
+  readonly plan: TestPlan;
+  readonly programs: Programs;
+  /** This is the ARN of the role for FIS. The timer's stack sets it. */
+  fisRole = '';
+
+  readonly options: RunOptions;
+
+  constructor(options: RunOptions) {
+    super(options.session, options.patience, options.signal);
+    this.options = options;
+    this.plan = options.plan;
+    this.programs = options.programs;
+  }
+
+  /**
+   * Runs one check and records its verdict. Returns true if it has passed.
+   * @param work returns what it has seen, or throws
+   * @param obstacle the reason to skip the check
+   */
+  async check(
+    step: CheckResult['step'],
+    text: string,
+    work: () => Promise<string>,
+    obstacle?: string | false,
+  ): Promise<boolean> {
+    const { signal, onStart, onResult } = this.options;
+    const isStopped = (): boolean => signal.aborted && step !== 'deletion';
+    let result: Pick<CheckResult, 'verdict' | 'detail'>;
+    if (obstacle || isStopped()) result = { verdict: 'skipped', detail: obstacle || String(signal.reason) };
+    else {
+      onStart(text);
+      result = await work().then(
+        (detail) => ({ verdict: 'passed', detail }),
+        (error: unknown) =>
+          isStopped()
+            ? { verdict: 'skipped', detail: String(signal.reason) }
+            : { verdict: 'failed', detail: this.session.explain(error).message },
+      );
+    }
+    this.checks.push({ step, text, ...result });
+    onResult({ step, text, ...result });
+    return result.verdict === 'passed';
+  }
+
+  measure(what: string, ms: number, estimate: string | null): void {
+    if (Number.isFinite(ms)) this.times.push({ what, seconds: Math.round(ms / 1_000), estimate });
+  }
+
+  async view(cluster: string): Promise<ClusterView> {
+    const opened = await openCluster({ cluster }, this.session);
+    return withWaitingTasks(this.session, await opened.readView({ reports: [], prices: [] }));
+  }
+
+  /** Runs a command of Synkti with `--json`, and returns what it has printed. @throws Failure */
+  async json(minutes: number, ...words: readonly string[]): Promise<JsonObject> {
+    const ended = await this.programs.synkti([...words, '--json'], { signal: this.limit(minutes) });
+    const printed = jsonIn(ended.stdout);
+    if (isObject(printed)) return printed;
+    throw failureOf(`synkti ${words[0]}`, ended);
+  }
+}
+
+/** A check has seen that a promise does not hold. */
+export class Failure extends Error {}
+
+export function expect(holds: boolean, otherwise: string): asserts holds {
+  if (!holds) throw new Failure(otherwise);
+}
+
+/** The archive has the whole output. */
+export function failureOf(command: string, { code, output }: Ended): Failure {
+  const how = code === null || code === 130 ? 'did not end in time' : `exited with ${code}`;
+  return new Failure(
+    `${command} ${how}: ${output.trim().split('\n').slice(-6).join(' ').replace(/\s+/g, ' ').slice(-900)}`,
+  );
+}
+
+export const issuesText = ({ issues }: ClusterView): string => issues.map(({ text }) => text).join(' ');
