@@ -7,6 +7,7 @@ import { sampleKept } from '../../client/tasks/download/kept-files.js';
 import { leftBehindBy } from '../../client/tasks/download/left-behind.js';
 import { findTasks } from '../../client/tasks/named-tasks.js';
 import { costOf } from '../../client/tasks/reports/cost.js';
+import { lacksPackages } from '../../client/tasks/reports/failure.js';
 import { withIdleness } from '../../client/tasks/reports/idle-tasks.js';
 import { lateMs } from '../../client/tasks/reports/lateness.js';
 import { missingModuleAdvice } from '../../client/tasks/reports/missing-module.js';
@@ -24,7 +25,7 @@ import { terminalWidth } from '../table.js';
 import { writeOut } from '../terminal.js';
 import { finding, type ListFlags } from './list-command.js';
 import type { Records } from './place.js';
-import { showJson, showText } from './show.js';
+import { type Fact, showJson, showText } from './show.js';
 import { arrayJson, arrayText } from './show-array.js';
 import { credentialsNote, exposuresIn, keptAdvice, keptJson, warnOfLeftFiles, withoutDeleted } from './stored-files.js';
 
@@ -56,7 +57,10 @@ export async function show(place: Records, ids: readonly string[], flags: Flags)
   ]);
   const shown = id === null ? [task] : picked;
   const { continuedBy, facts } = await readNextStep(place, id ?? task.id, shown, spec);
-  const next = facts.filter(([label]) => live !== null || label !== 'Next');
+  const needsNoFix = shown.some(lacksPackages) && shown.every((one) => one.state === 'done' || lacksPackages(one));
+  const retry: Fact[] = id === null ? [] : [['Fix', `synkti tasks retry ${id}`]];
+  const others = facts.filter(([label]) => (live !== null && !needsNoFix) || label !== 'Next');
+  const next = live !== null && needsNoFix ? [...others, ...retry] : others;
   const options = { width: terminalWidth(), suggest: session.suggest, waiting, next, hasCluster: live !== null };
   const kept = await sampleKept(store, shown);
   const exposures = await withoutDeleted(store, exposuresIn(shown, kept));

@@ -232,8 +232,12 @@ export function handedOver(old: NodeRow, view: ClusterView, outside: boolean): P
   if (outside || isRemoved) return { done: mine === 'gone', text: `${gone}.` };
   const refused = view.refusals?.get(slot);
   const why = refused === undefined || refused.hasLaunched ? '' : ` ${refusalSummary(refused.refusal)}`;
+  // A node can release its replacement, and launch another one later.
+  const [, wait = ''] = /^replace:( .*)/.exec(now?.node.blockedDisruption ?? '') ?? [];
   const after =
-    next === undefined ? `no replacement yet.${why}` : `its replacement ${next.node.instanceId} is ${next.condition}.`;
+    next === undefined
+      ? `no replacement yet.${why || wait}`
+      : `its replacement ${next.node.instanceId} is ${next.condition}.`;
   return servingProgress(mine === 'gone' && next?.condition === 'serving', `${gone}, ${after}`, view);
 }
 

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { TaskSpec } from '../../../../../core/tasks/queue/task.js';
+import { INDEX_OUTAGE_REASONS } from '../../../../../core/tasks/worker/drain/preparations.js';
 import type { PeerMessage, PeerView } from '../../../../../core/tasks/worker/port.js';
 import { cachedDataDigest } from '../../../../../core/tasks/worker/queue/cached-data.js';
 import { task } from '../bench.js';
@@ -48,6 +49,17 @@ describe('the old node', () => {
     expect([null, null, null].map(respond)).toEqual([1, 1, 0]);
   });
 
+  it('reports an index that is down, until the successor says otherwise or falls silent', () => {
+    const { scene, respond } = oldNode();
+    const outageAfter = (note: PeerMessage | null) => [respond(note), scene.effects('publish').at(-1)?.indexOutage][1];
+    const down = { type: 'refuse', task: 'a.1', reason: INDEX_OUTAGE_REASONS.idle } as const;
+    expect([down, null, null, null].map(outageAfter)).toEqual(['idle', 'idle', 'idle', undefined]);
+    scene.pass(60_000);
+    expect([down, { ...down, reason: INDEX_OUTAGE_REASONS.busy }].map(outageAfter)).toEqual(['idle', 'busy']);
+    scene.pass(60_000);
+    expect(outageAfter({ type: 'prepared', task: 'a.1' })).toBeUndefined();
+  });
+
   it.each<[string, Partial<TaskSpec>]>([
     ['no inputs', {}],
     ['no checkpoint', { data: DATA, checkpoint: null }],
@@ -68,8 +80,13 @@ describe('the successor', () => {
         scene.send({ type: 'asked', connection: 1, from: 'i-old', note: { type: 'prepare', spec } });
         return scene.effects('answer').at(-1)?.note;
       },
-      finish(problem: string | null): void {
-        scene.send({ type: 'inputs-prepared', id: scene.effects('prepare-inputs').at(-1)?.id ?? 0, problem });
+      finish(problem: string | null, isIndexDown = false): void {
+        scene.send({
+          type: 'inputs-prepared',
+          id: scene.effects('prepare-inputs').at(-1)?.id ?? 0,
+          problem,
+          isIndexDown,
+        });
       },
       begun: () => scene.effects('prepare-inputs').map(({ spec }) => spec.id),
     };
@@ -82,6 +99,17 @@ describe('the successor', () => {
     expect([ask('b')?.type, ask('c')?.type, begun()]).toEqual(['prepared', 'preparing', ['b', 'c']]);
     scene.pass(1_000);
     expect(scene.effects('publish').at(-1)?.cachedData).toEqual(DATA.map(cachedDataDigest));
+  });
+
+  it('tries again a minute after the index was down', () => {
+    const { scene, ask, finish, begun } = successor();
+    ask('b');
+    finish('down', true);
+    expect([ask('b'), begun()]).toMatchObject([{ reason: INDEX_OUTAGE_REASONS.busy }, ['b']]);
+    scene.pass(60_000);
+    expect([ask('b'), begun()]).toMatchObject([{ reason: INDEX_OUTAGE_REASONS.busy }, ['b', 'b']]);
+    finish(null);
+    expect(ask('b')?.type).toBe('prepared');
   });
 
   it('does not repeat a preparation that has failed, and stays healthy', () => {

@@ -53,6 +53,19 @@ describe('a missed interval', () => {
     );
   });
 
+  it.each([2_000, 30_000])('does not blame the node in an outage of S3, with an interval of %i ms', (intervalMs) => {
+    const scene = new Scene({ checkpoint: { folder: 'state', intervalMs, notify: { by: 'none' } } });
+    scene.pass(1_000);
+    scene.isUnavailable = () => true;
+    scene.pass(80_000);
+    const why = 'not enough time for state (1 B). That is little, so check the load of the node';
+    scene.send({ type: 'save-failed', ...scene.execution, why });
+    expect(notes(scene).length).toBeGreaterThan(0);
+    for (const text of notes(scene))
+      expect(text).toMatch(/(longer than .*|for state \(1 B\)), because the node's requests to S3|no response/);
+    expect(notes(scene).join()).not.toContain('load');
+  });
+
   it('is reported for an upload that hangs', () => {
     const scene = new Scene();
     scene.pass(1_180_000);
