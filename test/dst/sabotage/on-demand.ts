@@ -16,7 +16,7 @@ export const ON_DEMAND_SABOTAGES: readonly Sabotage[] = [
     file: 'core/spec/on-demand.ts',
     from: "if (last.onDemandWish === 'deadline') return true;",
     to: "if (last.onDemandWish === 'deadline') return false;",
-    hint: /id=(due|added).*deadline=/,
+    hint: /id=chased/,
   },
   {
     name: 'every deadline gets On-Demand nodes',

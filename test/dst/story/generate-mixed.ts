@@ -39,7 +39,7 @@ export function mixedStory(seed: number): Story {
     isWatched: dice.chance(hasTasks ? 0.3 : 0.9),
     size: dice.pick(2, 3, 4, 4),
   };
-  const lines = [...settings(mix), ...(hasTasks ? submissions(mix) : []), ...events(mix)];
+  const lines = [...settings(mix), ...(hasTasks ? submissions(mix) : []), ...events(mix), ...losses(mix)];
   return { title: `seed ${seed}, mixed`, lines: lines.filter((line) => line !== false) };
 }
 
@@ -107,5 +107,16 @@ function events({ dice, hasTasks, hasWeb, scales, hasSizes, followsLoad, isWatch
     hasWeb && dice.chance(0.4) && `${at(8, 18)} sicken slot=0`,
     hasWeb && dice.chance(0.2) && `${at(2, 5)} ${dice.pick('break how=exits', 'database-down')} ${lasting(20, 150)}`,
     dice.chance(0.2) && `${at()} pause ${lasting(2, 8)}`,
+  ];
+}
+
+/** Spot nodes keep getting lost, so that a task meets its deadline only if its next node is On-Demand. */
+function losses({ dice: { seed }, hasTasks }: Mix): string[] {
+  const dice = new Dice(seed, 'losses');
+  if (!hasTasks || !dice.chance(0.25)) return [];
+  const work = dice.integer(15, 20);
+  return [
+    `1s submit cpus=1 memory=128MiB id=chased priority=9 work=${work}m expected=${work}m deadline=${work + 12}m checkpoint=2m marker=30s`,
+    `3m..${work + 10}m/${dice.integer(90, 150)}s interrupt spot all notice=${dice.pick(0, 5)}s`,
   ];
 }

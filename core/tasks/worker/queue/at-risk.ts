@@ -8,22 +8,15 @@
 import { MAX_PLANNED_TASKS } from '../../../scaling/demand.js';
 import { NEVER } from '../../../time.js';
 import type { OpenEntry } from '../../queue/keys.js';
-import { committedWorkMs } from '../../queue/leases.js';
-import { type TaskSpec, taskKey } from '../../queue/task.js';
+import { taskKey } from '../../queue/task.js';
 import { isOnDemandNode } from '../resources.js';
 import type { WorkerState } from '../state.js';
-import { findSpec, observedLease } from './observed.js';
-import { isUrgentWhileWaiting } from './on-demand-request.js';
+import { isAtRiskWhileWaiting } from './deadline-policy.js';
+import { findSpec } from './observed.js';
 import type { ClaimCandidate } from './queue-state.js';
 
-/** True if the waiting task has used up half of its spare time, or if its policy asks for On-Demand. */
-export function isAtRiskWhileWaiting(state: WorkerState, spec: TaskSpec): boolean {
-  const { deadline, expectedMs, submittedMs } = spec;
-  if (deadline === null || expectedMs === null) return false;
-  const leftMs = expectedMs - committedWorkMs(observedLease(state.queue, taskKey(spec)), spec);
-  const spareMs = deadline.atMs - state.wallMs - leftMs;
-  return spareMs < (deadline.atMs - submittedMs - expectedMs) / 2 || isUrgentWhileWaiting(state, spec);
-}
+/** Without a search, a large queue must not cost a look at each task in each selection. */
+const UNSEARCHED_TASKS = 64;
 
 const isNewOnDemandNode = (state: WorkerState): boolean =>
   isOnDemandNode(state) && state.counters.claims + state.counters.received === 0;
@@ -41,7 +34,6 @@ export function findTasksAtRisk(state: WorkerState): TasksAtRisk {
   const found: { readonly entry: OpenEntry; readonly atMs: number }[] = [];
   const unread: OpenEntry[] = [];
   let waiting = 0;
-  // Without a search, a large queue must not cost a look at each task in each selection.
   for (const entry of searches ? queue.entries : queue.entries.slice(0, UNSEARCHED_TASKS)) {
     if (!queue.waiting.has(taskKey(entry)) || state.tasks.has(taskKey(entry))) continue;
     if (++waiting > MAX_PLANNED_TASKS) break;
@@ -53,8 +45,6 @@ export function findTasksAtRisk(state: WorkerState): TasksAtRisk {
   }
   return { entries: found.sort((a, b) => a.atMs - b.atMs).map(({ entry }) => entry), unread };
 }
-
-const UNSEARCHED_TASKS = 64;
 
 /** Puts these tasks before the other candidates of their priority, even if they are in the lines of other nodes. */
 export function withTasksAtRisk(

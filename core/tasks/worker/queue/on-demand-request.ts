@@ -1,20 +1,8 @@
-/**
- * Finds out which tasks want On-Demand capacity, before any launch needs to know. The node reports two things:
- *
- *     a wish for its successor    for its own tasks: see spec/on-demand.ts
- *     the urgent waiting tasks    only the watcher (ranking.ts) counts these, and the survey tells the sizer about them
- *
- * For a deadline, the policies of the simulator (core/deadline) decide. A policy never leaves a Spot node that works, so
- * a task on Spot is judged as if its node had just failed.
- */
-
-import { adaptive, PlanCache } from '../../../deadline/adaptive.js';
-import { type DeadlinePolicy, IDLE, ON_DEMAND, type Placement } from '../../../deadline/policy.js';
+import { IDLE, ON_DEMAND } from '../../../deadline/policy.js';
 import { uniformProgress } from '../../../deadline/rules.js';
 import type { OnDemandWish } from '../../../spec/on-demand.js';
 import { showSpan } from '../../../text/format.js';
 import { after } from '../../../time.js';
-import { deadlineView } from '../../deadline-view.js';
 import { committedWorkMs } from '../../queue/leases.js';
 import { requiresOnDemand } from '../../queue/nodes/on-demand.js';
 import { type TaskSpec, taskKey } from '../../queue/task.js';
@@ -23,20 +11,15 @@ import { workDoneMs } from '../running/program.js';
 import type { OwnedTask } from '../running/task-state.js';
 import type { WorkerState } from '../state.js';
 import { emit, executionId, log, scheduleIfFuture } from '../step.js';
-import { isAtRiskWhileWaiting } from './at-risk.js';
 import { readLease, readSpec } from './choose.js';
+import { asksForOnDemand, isAtRiskWhileWaiting, isUrgentWhileWaiting } from './deadline-policy.js';
 import { claimStatus, findSpec, observedLease } from './observed.js';
 import { isWatcher } from './ranking.js';
 
-/** The maximum number of tasks whose policies one node keeps. Any further task gets a new policy for each decision. */
-const MAX_POLICIES = 256;
 /** How many specs of waiting tasks one check may read to find out whether they have deadlines. */
 const MAX_READS_PER_CHECK = 16;
 /** After these causes of a drain, the slot gets no further node for this node's tasks. */
 const WITHOUT_SUCCESSOR: readonly string[] = ['scale-in', 'surplus', 'superseded'];
-
-/** The adaptive policy's plans are large, and similar tasks have the same plan, so the process shares one cache. */
-const plans = new PlanCache();
 
 export function reconcileOnDemandRequest(state: WorkerState): void {
   if (state.phase !== 'running') return;
@@ -107,34 +90,6 @@ function isUrgentHere(state: WorkerState, task: OwnedTask): boolean {
   // A policy stays On-Demand until the task is ahead, even if it would never have asked for such a node.
   task.isAtRisk ||= asksForOnDemand(state, spec, IDLE, savedMs, prepareMs, uniformProgress());
   return asksForOnDemand(state, spec, ON_DEMAND, doneMs, prepareMs);
-}
-
-/** True if a new node for this waiting task should be On-Demand. */
-export const isUrgentWhileWaiting = (state: WorkerState, spec: TaskSpec): boolean =>
-  spec.deadline !== null &&
-  asksForOnDemand(state, spec, IDLE, committedWorkMs(observedLease(state.queue, taskKey(spec)), spec), 0);
-
-/** Runs one step of the task's policy. */
-function asksForOnDemand(
-  state: WorkerState,
-  spec: TaskSpec,
-  running: Placement,
-  doneMs: number,
-  prepareMs: number,
-  policy: DeadlinePolicy = policyOf(state, spec),
-): boolean {
-  const { wallMs, timings, role } = state;
-  const startMs = timings.changeoverMs + prepareMs;
-  const hasSpot = role.lacksSpot !== true;
-  const view = deadlineView(spec, { wallMs, doneMs, running, hasSpot, startMs, tickMs: timings.pollMs });
-  return view !== null && policy.step(view).kind === 'on-demand';
-}
-
-function policyOf({ onDemand: { policies } }: WorkerState, spec: TaskSpec): DeadlinePolicy {
-  const key = taskKey(spec);
-  const policy = policies.get(key) ?? (spec.deadline?.policy === 'adaptive' ? adaptive(plans) : uniformProgress());
-  if (policies.size < MAX_POLICIES) policies.set(key, policy);
-  return policy;
 }
 
 /** Adds a note to the execution as soon as its expected time no longer fits before its deadline. */

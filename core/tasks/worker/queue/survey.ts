@@ -18,9 +18,9 @@ import { canSuspend } from '../running/suspend.js';
 import type { WorkerState } from '../state.js';
 import { scheduleIfFuture } from '../step.js';
 import { readLease, readSpec } from './choose.js';
+import { isUrgentWhileWaiting } from './deadline-policy.js';
 import { asPlacedHere } from './lost-holder.js';
 import { claimStatus, findSpec, observedLease } from './observed.js';
-import { isUrgentWhileWaiting } from './on-demand-request.js';
 import { needOf } from './oversized.js';
 import type { TaskPlacement } from './queue-state.js';
 

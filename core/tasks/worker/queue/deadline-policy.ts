@@ -1,0 +1,51 @@
+/** Asks the policy of a task's deadline (core/deadline) how much it is in a hurry. */
+import { adaptive, PlanCache } from '../../../deadline/adaptive.js';
+import { type DeadlinePolicy, IDLE, type Placement } from '../../../deadline/policy.js';
+import { uniformProgress } from '../../../deadline/rules.js';
+import { deadlineView } from '../../deadline-view.js';
+import { committedWorkMs } from '../../queue/leases.js';
+import { type TaskSpec, taskKey } from '../../queue/task.js';
+import type { WorkerState } from '../state.js';
+import { observedLease } from './observed.js';
+
+/** The maximum number of tasks whose policies one node keeps. Any further task gets a new policy for each decision. */
+const MAX_POLICIES = 256;
+/** The adaptive policy's plans are large, and similar tasks have the same plan, so the process shares one cache. */
+const plans = new PlanCache();
+
+/** True if a new node for this waiting task should be On-Demand. */
+export const isUrgentWhileWaiting = (state: WorkerState, spec: TaskSpec): boolean =>
+  spec.deadline !== null &&
+  asksForOnDemand(state, spec, IDLE, committedWorkMs(observedLease(state.queue, taskKey(spec)), spec), 0);
+
+/** Runs one step of the task's policy. */
+export function asksForOnDemand(
+  state: WorkerState,
+  spec: TaskSpec,
+  running: Placement,
+  doneMs: number,
+  prepareMs: number,
+  policy: DeadlinePolicy = policyOf(state, spec),
+): boolean {
+  const { wallMs, timings, role } = state;
+  const startMs = timings.changeoverMs + prepareMs;
+  const hasSpot = role.lacksSpot !== true;
+  const view = deadlineView(spec, { wallMs, doneMs, running, hasSpot, startMs, tickMs: timings.pollMs });
+  return view !== null && policy.step(view).kind === 'on-demand';
+}
+
+function policyOf({ onDemand: { policies } }: WorkerState, spec: TaskSpec): DeadlinePolicy {
+  const key = taskKey(spec);
+  const policy = policies.get(key) ?? (spec.deadline?.policy === 'adaptive' ? adaptive(plans) : uniformProgress());
+  if (policies.size < MAX_POLICIES) policies.set(key, policy);
+  return policy;
+}
+
+/** True if the waiting task has used up half of its spare time, or if its policy asks for On-Demand. */
+export function isAtRiskWhileWaiting(state: WorkerState, spec: TaskSpec): boolean {
+  const { deadline, expectedMs, submittedMs } = spec;
+  if (deadline === null || expectedMs === null) return false;
+  const leftMs = expectedMs - committedWorkMs(observedLease(state.queue, taskKey(spec)), spec);
+  const spareMs = deadline.atMs - state.wallMs - leftMs;
+  return spareMs < (deadline.atMs - submittedMs - expectedMs) / 2 || isUrgentWhileWaiting(state, spec);
+}
