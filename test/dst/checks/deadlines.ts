@@ -6,7 +6,7 @@ import type { Task } from '../world/tasks.js';
 import type { World } from '../world/world.js';
 import { causeIf } from './causes.js';
 import type { Concern } from './concern.js';
-import { hasCapacity, isPausedNow, workingPools } from './supply.js';
+import { hasCapacity, workingPools } from './supply.js';
 import { fits } from './task-concerns.js';
 import { Violation } from './violation.js';
 
@@ -62,6 +62,8 @@ export class DeadlineChecks {
     const saves = checkpoint?.intervalMs != null && behavior.markerMs > 0 && !neverSaves(behavior);
     const neededMs = 2 * (START_MS + setup.prepareMs) + setup.reconcileMs + (checkpoint?.intervalMs ?? 0);
     const nodes = task.starts.map(({ node }) => node);
+    const holder = nodes.at(-1);
+    const isRunning = holder?.isStaying === true && holder.endedMs === null && holder.id === task.lease?.holder;
     const conditions: Readonly<Record<string, () => boolean>> = {
       'the estimate is too low, or the task fails': () =>
         (expectedMs ?? 0) < behavior.workMs || behavior.exit > 0 || behavior.deadly || task.spec.run > 1,
@@ -69,16 +71,23 @@ export class DeadlineChecks {
       'the task waits for other tasks': () => !this.#isReady(task),
       'the task is interrupted without a recent checkpoint': () =>
         (!saves || behavior.reaction !== undefined) && nodes.some((node) => !node.isStaying || node.endedMs !== null),
-      'an On-Demand node of the task is lost too': () =>
-        nodes.some((node) => node.record.lifecycle === 'on-demand' && node.wasHit),
+      'its On-Demand node fails or drains too': () =>
+        holder?.record.lifecycle === 'on-demand' && (!holder.isStaying || holder.failedMs !== null),
       'On-Demand capacity is not available': () =>
-        spec.launch.pools.some((pool) => !hasCapacity(world, pool, 'on-demand', live)),
+        !isRunning && spec.launch.pools.some((pool) => !hasCapacity(world, pool, 'on-demand', live)),
+      'the last node is lost without the fallback, and no time is left for two runs of the reconciler': () =>
+        spec.launch.onDemandAfter === null &&
+        live.length === 0 &&
+        [...world.nodes.values()].some(({ endedMs }) => world.queue.nowMs - (endedMs ?? 0) < MINUTE_MS) &&
+        spareMs(task, task.lease?.checkpoint?.doneMs ?? 0, world) < START_MS + 2 * setup.reconcileMs,
+      'an outage or a partition holds it up': () => checks.disturbances.lastBlindMs >= task.submittedMs - START_MS,
       'a node needs more than two minutes to start the task': () =>
-        workingPools(world).length < spec.launch.pools.length ||
-        checks.disturbances.lastBlindMs >= task.submittedMs - START_MS ||
-        live.some((node) => node.isIll && (node.failedMs === null || world.queue.nowMs - node.failedMs > MINUTE_MS)) ||
-        (task.lease?.state !== 'held' && setup.prepareMs > START_MS / 2),
-      'the cluster is paused': () => isPausedNow(world),
+        !isRunning &&
+        (workingPools(world).length < spec.launch.pools.length ||
+          live.some(
+            (node) => node.isIll && (node.failedMs === null || world.queue.nowMs - node.failedMs > MINUTE_MS),
+          ) ||
+          setup.prepareMs > START_MS / 2),
       'no node can run the task': () =>
         !(setup.scale === 'tasks' ? spec.launch.pools : live.map(({ record }) => record)).some(({ instanceType }) =>
           fits(task.spec, instanceType, world),

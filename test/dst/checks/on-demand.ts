@@ -40,13 +40,16 @@ export class OnDemandChecks {
 
   /**
    * Each task gets one node at a time. It can leave that to other tasks, which are never stopped: if it starts on another
-   * node first, if it moves, or if it is retried.
+   * node first, if an update moves it, or if it is retried.
    */
   get mostForTasks(): number {
     const onSpot = ({ starts }: Task): number => starts.filter(({ node }) => node.record.lifecycle === 'spot').length;
     const lateStarts = (task: Task): number =>
       task.starts.filter(({ atMs, node }) => this.#launched.some((one) => one !== node && isBooting(one, atMs))).length;
-    return [...this.#asking].reduce((sum, task) => sum + task.spec.run + Math.min(onSpot(task), lateStarts(task)), 0);
+    const moves = ({ starts }: Task): number =>
+      starts.filter(({ node }) => node.record.lifecycle === 'on-demand' && node.cause === 'superseded').length;
+    const allowed = (task: Task): number => task.spec.run + Math.min(onSpot(task), lateStarts(task)) + moves(task);
+    return [...this.#asking].reduce((sum, task) => sum + allowed(task), 0);
   }
 
   #slotsOf(nodes: readonly Node[]): number {

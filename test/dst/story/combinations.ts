@@ -25,7 +25,7 @@ const FEATURES = {
   'a deadline': / submit .*deadline=/,
   'a flag for On-Demand': / submit .* on-demand/,
   'a time limit': / submit .*time-limit=/,
-  preparations: / prepare=/,
+  preparations: /^(?![\s\S]* prepare=0s)[\s\S]* prepare=/,
 } as const;
 
 const FAULTS = {

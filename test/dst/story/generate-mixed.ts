@@ -113,9 +113,10 @@ function events({ dice, hasTasks, hasWeb, scales, hasSizes, followsLoad, isWatch
 /** Spot nodes keep getting lost, so that a task meets its deadline only if its next node is On-Demand. */
 function losses({ dice: { seed }, hasTasks }: Mix): string[] {
   const dice = new Dice(seed, 'losses');
-  if (!hasTasks || !dice.chance(0.25)) return [];
+  if (!hasTasks || !dice.chance(0.35)) return [];
   const work = dice.integer(15, 20);
   return [
+    'aws prepare=0s',
     `1s submit cpus=1 memory=128MiB id=chased priority=9 work=${work}m expected=${work}m deadline=${work + 12}m checkpoint=2m marker=30s`,
     `3m..${work + 10}m/${dice.integer(90, 150)}s interrupt spot all notice=${dice.pick(0, 5)}s`,
   ];

@@ -1,18 +1,20 @@
 /**
  * Lets a waiting task whose deadline is at risk go first among the tasks of its priority, on whichever node has room next.
- * A new On-Demand node may have been launched for such a task, so it takes that one before any other.
+ * A new On-Demand node may have been launched for such a task, so it takes that one before any other, and even waits
+ * for one that is still on a node that has failed or drains.
  *
  * A listing does not show deadlines. The watcher (ranking.ts) finds them a few at a time, and tells its peers through
  * gossip. Only then, or on a new On-Demand node, does a worker read all waiting tasks before it claims one.
  */
 import { MAX_PLANNED_TASKS } from '../../../scaling/demand.js';
 import { NEVER } from '../../../time.js';
+import { MINUTE_MS } from '../../../units.js';
 import type { OpenEntry } from '../../queue/keys.js';
 import { taskKey } from '../../queue/task.js';
-import { isOnDemandNode } from '../resources.js';
+import { couldRun, isOnDemandNode } from '../resources.js';
 import type { WorkerState } from '../state.js';
 import { isAtRiskWhileWaiting } from './deadline-policy.js';
-import { findSpec } from './observed.js';
+import { findSpec, observedLease } from './observed.js';
 import type { ClaimCandidate } from './queue-state.js';
 
 /** Without a search, a large queue must not cost a look at each task in each selection. */
@@ -44,6 +46,35 @@ export function findTasksAtRisk(state: WorkerState): TasksAtRisk {
       found.push({ entry, atMs });
   }
   return { entries: found.sort((a, b) => a.atMs - b.atMs).map(({ entry }) => entry), unread };
+}
+
+/** A new node waits for a task until its lease has expired, and for this much longer, which covers an interruption notice. */
+const MAX_WAIT_MS = 2 * MINUTE_MS;
+
+/**
+ * Tells whether this new On-Demand node should keep its room for a task whose node has failed or drains.
+ * @param read reads the object that is missing for the answer
+ */
+export function awaitsTaskAtRisk(
+  state: WorkerState,
+  read: (entry: OpenEntry, what: 'spec' | 'lease') => void,
+): boolean {
+  const { queue, peers, losses, options } = state;
+  if (!isNewOnDemandNode(state) || state.wallMs - losses.agentStartedMs > options.workload.leaseMs + MAX_WAIT_MS)
+    return false;
+  const held = queue.entries.filter((entry) => queue.leases.has(taskKey(entry)) && !queue.waiting.has(taskKey(entry)));
+  const awaited = held.slice(0, MAX_PLANNED_TASKS).filter((entry) => {
+    const spec = findSpec(queue, entry)?.spec;
+    if (spec === null || spec?.deadline === null) return false;
+    if (spec === undefined || queue.leases.get(taskKey(entry))?.lease === null) {
+      read(entry, spec === undefined ? 'spec' : 'lease');
+      return true;
+    }
+    const lease = observedLease(queue, taskKey(entry));
+    const isStranded = lease?.state === 'held' && !peers.some(({ id, leaving }) => id === lease.holder && !leaving);
+    return isStranded && couldRun(state, spec);
+  });
+  return awaited.length > 0;
 }
 
 /** Puts these tasks before the other candidates of their priority, even if they are in the lines of other nodes. */

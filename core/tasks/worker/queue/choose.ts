@@ -33,7 +33,7 @@ import { canSuspend } from '../running/suspend.js';
 import type { WorkerState } from '../state.js';
 import { log, scheduleIfFuture } from '../step.js';
 import { archiveTask } from './archive.js';
-import { findTasksAtRisk, withTasksAtRisk } from './at-risk.js';
+import { awaitsTaskAtRisk, findTasksAtRisk, withTasksAtRisk } from './at-risk.js';
 import { orderBySize } from './by-size.js';
 import { cacheableFolders, cachedDataShare } from './cached-data.js';
 import { claimTask, failUnrecoverableTask, freeSuspect } from './claim.js';
@@ -90,6 +90,12 @@ export function reconcileSelection(state: WorkerState): void {
   }
   for (const entry of atRisk.unread.slice(0, MAX_CONCURRENT_READS)) readSpec(state, entry);
   if (atRisk.unread.length > 0) return;
+  const read = (entry: OpenEntry, what: 'spec' | 'lease'): void =>
+    (what === 'spec' ? readSpec : readLease)(state, entry);
+  if (atRisk.entries.length === 0 && awaitsTaskAtRisk(state, read)) {
+    queue.nextPollMs = earliest(queue.nextPollMs, soonMs);
+    return;
+  }
 
   const shortlist = buildShortlist(state, free, atRisk.entries);
   // A task that is still being read may be more urgent than those on the list.
