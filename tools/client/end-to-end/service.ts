@@ -129,7 +129,8 @@ async function underLoad(test: TestRun, outputs: Outputs, nodes: readonly OpsNod
     'cd "$(mktemp -d)" && pwd || exit',
     `echo ${Buffer.from(embeddedFile('end-to-end-requests.mjs')).toString('base64')} | base64 -d > requests.mjs`,
     'node=$(command -v /usr/local/bin/synkti-node || command -v node)',
-    `nohup "$node" requests.mjs ${shellWord(url)} ${RATE} < /dev/null > log 2>&1 &`,
+    // A command ends only when its streams are closed, and the emulator gives it a fourth one.
+    `nohup "$node" requests.mjs ${shellWord(url)} ${RATE} < /dev/null > log 2>&1 3>&- &`,
     waitFor('started'),
     '[ -e started ] || { touch stop; echo "No request has succeeded: $(cat problem log)" >&2; exit 1; }',
   ];

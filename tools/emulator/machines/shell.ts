@@ -114,7 +114,7 @@ function requestOf(line: string): SystemRequest | null {
       return { verb };
     case 'kill': {
       const full = name.startsWith('SIG') ? name : `SIG${name}`;
-      const known = ['SIGTERM', 'SIGKILL', 'SIGINT', 'SIGHUP', 'SIGUSR1', 'SIGUSR2'] as const;
+      const known = ['SIGTERM', 'SIGKILL', 'SIGINT', 'SIGHUP', 'SIGUSR1', 'SIGUSR2', 'SIGSTOP', 'SIGCONT'] as const;
       const found = known.find((one) => one === full);
       return found === undefined ? null : { verb, signal: found };
     }
