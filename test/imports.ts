@@ -143,10 +143,10 @@ const RULES: Readonly<Record<string, Rule>> = {
     instead: 'index.ts may import lib/index.ts and tools/temporary/: it only exports them.',
   },
   bin: {
-    may: ['tools/cli', 'lib/index.ts', 'tools/rehearsal/pools.ts', 'examples/init/up.ts'],
+    may: ['tools/cli', 'lib/index.ts', 'tools/rehearsal/pools.ts', 'examples/init/up.ts', 'synkti'],
     packages: true,
     instead:
-      'bin/ may import tools/cli/, lib/index.ts, tools/rehearsal/pools.ts, and examples/init/up.ts: it only starts programs.',
+      'bin/ may import tools/cli/, lib/index.ts or the package, tools/rehearsal/pools.ts, and examples/init/up.ts: it only starts programs.',
   },
   examples: {
     may: ['synkti'],

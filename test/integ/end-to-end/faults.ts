@@ -58,7 +58,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     only: 'job',
     plant: (aws) => deny(aws, 'NodeRole', 's3:PutObject', 'arn:aws:s3:::*/tasks/checkpoints/*'),
     fails: [/^job: .* an interruption/, /^job: .* a crash/],
-    evidence: /checkpoint-failed.*AccessDenied/,
+    evidence: /s3:PutObject.*checkpoint-failed/,
   },
   'the account has a hidden limit of zero Spot Instances': {
     only: 'job',

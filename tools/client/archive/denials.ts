@@ -20,9 +20,12 @@ const DENIED =
 export const denialsIn = (text: string): Denial[] =>
   [...text.matchAll(DENIED)].map(([, caller = null, action = '']) => ({ action, caller }));
 
-export const distinctDenials = (denials: readonly Denial[]): Denial[] => [
-  ...new Map(denials.map((one) => [`${one.action} ${one.caller}`, one])).values(),
-];
+/** A message that was cut off can lack the caller that another one names. */
+export function distinctDenials(denials: readonly Denial[]): Denial[] {
+  const distinct = [...new Map(denials.map((one) => [`${one.action} ${one.caller}`, one])).values()];
+  const named = new Set(distinct.flatMap(({ action, caller }) => (caller === null ? [] : action)));
+  return distinct.filter(({ action, caller }) => caller !== null || !named.has(action));
+}
 
 const page = z.object({
   Events: z.array(z.object({ CloudTrailEvent: z.string() })).default([]),

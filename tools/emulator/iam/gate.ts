@@ -75,8 +75,13 @@ function permissionsOf(host: PermissionHost, request: WireRequest, action: strin
       return iamPermissions(host, action, params());
     case 'monitoring': {
       // The signature uses the name monitoring, policies use cloudwatch. Metrics have no ARN.
-      if (action !== 'PutMetricData') return [needs(`cloudwatch:${action}`)];
       const json = parseJson(request.body.toString('utf8'));
+      if (isObject(json) && action.endsWith('Dashboard')) {
+        return [
+          needs(`cloudwatch:${action}`, `arn:aws:cloudwatch::${host.iam.accountId}:dashboard/${json.DashboardName}`),
+        ];
+      }
+      if (action !== 'PutMetricData') return [needs(`cloudwatch:${action}`)];
       const namespace = isObject(json) ? json.Namespace : params().string('Namespace');
       return [needs(`cloudwatch:${action}`, '*', { 'cloudwatch:namespace': String(namespace) })];
     }
