@@ -237,6 +237,7 @@ export class Checks {
     checkRequestsOnLaunch(launched, this.#world);
     this.launches.onLaunch(launched);
     this.limits.onLaunch(launched);
+    this.deadlines.onLaunch(launched);
     this.surge.onLaunch(launched);
     this.canaries.onLaunch(launched);
     const { nodes, setup, machines } = this.#world;

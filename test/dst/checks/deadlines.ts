@@ -128,6 +128,27 @@ export class DeadlineChecks {
     }
   }
 
+  /** A task with less spare time than two starts and a checkpoint interval gets On-Demand in place of an interrupted node. */
+  onLaunch(next: Node): void {
+    const world = this.#world;
+    const { checks, queue } = world;
+    if (next.record.lifecycle !== 'spot' || checks.launches.hasRefusedOnDemand || checks.disturbances.lastBlindMs >= 0)
+      return;
+    for (const task of world.tasks.open) {
+      const { atMs = 0, node } = task.starts.at(-1) ?? {};
+      if (task.spec.deadline === null || node?.id !== next.launchedBy || node.slot !== next.slot) continue;
+      const isLost = node.record.interruption !== null && task.lease?.holder === node.id;
+      const doneMs = (task.lease?.checkpoint?.doneMs ?? 0) + MINUTE_MS;
+      const isShort = spareMs(task, doneMs, world) < 2 * START_MS + (task.spec.checkpoint?.intervalMs ?? 0);
+      const isKnown = queue.nowMs - atMs > 10_000 && doneMs < (task.spec.expectedMs ?? 0);
+      if (isLost && isShort && isKnown && node.cause === 'interruption' && next.slotLaunch.attempt === 0)
+        throw new Violation(
+          'Progress',
+          `a task that is short of time gets another Spot node (${task.id} on ${next.name})`,
+        );
+    }
+  }
+
   /** The status names the tasks that will be late. */
   *concerns(): Iterable<Concern> {
     const world = this.#world;

@@ -115,9 +115,10 @@ function losses({ dice: { seed }, hasTasks }: Mix): string[] {
   const dice = new Dice(seed, 'losses');
   if (!hasTasks || !dice.chance(0.35)) return [];
   const work = dice.integer(15, 20);
+  const spare = new Dice(seed, 'spare time').pick(4, 12);
   return [
     'aws prepare=0s',
-    `1s submit cpus=1 memory=128MiB id=chased priority=9 work=${work}m expected=${work}m deadline=${work + 12}m checkpoint=2m marker=30s`,
-    `3m..${work + 10}m/${dice.integer(90, 150)}s interrupt spot all notice=${dice.pick(0, 5)}s`,
+    `1s submit cpus=1 memory=128MiB id=chased priority=9 work=${work}m expected=${work}m deadline=${work + spare}m checkpoint=2m marker=30s`,
+    `3m..${work + 10}m/${dice.integer(90, 150)}s interrupt spot all notice=${dice.pick(10, 20, 20)}s`,
   ];
 }

@@ -41,8 +41,10 @@ export function findTasksAtRisk(state: WorkerState): TasksAtRisk {
     if (++waiting > MAX_PLANNED_TASKS) break;
     const observed = findSpec(queue, entry);
     const atMs = observed?.spec?.deadline?.atMs;
+    // A policy keeps a task On-Demand until it is well ahead, so the successor of its node may be here for it.
+    const isExpected = isNewOnDemandNode(state) && queue.leases.has(taskKey(entry));
     if (observed === undefined && searches) unread.push(entry);
-    else if (observed?.spec && atMs !== undefined && isAtRiskWhileWaiting(state, observed.spec))
+    else if (observed?.spec && atMs !== undefined && (isExpected || isAtRiskWhileWaiting(state, observed.spec)))
       found.push({ entry, atMs });
   }
   return { entries: found.sort((a, b) => a.atMs - b.atMs).map(({ entry }) => entry), unread };
