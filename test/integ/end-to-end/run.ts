@@ -1,9 +1,9 @@
 /**
  * Tests the end-to-end test. Run it after `npm run prepack`, with one of these arguments:
  *
- *     faults [TEXT]      each planted fault, or those with the text in their name. SYNKTI_TEST_ARCHIVES keeps the archives
+ *     faults [TEXT]      each planted fault, or those with the text in their name. SYNKTI_TEST_ARCHIVES names a folder for the archives
  *     accounts [TEXT]    healthy accounts with other limits, Ctrl-C, and the timer
- *     boot               all steps on booted nodes, as root with Docker
+ *     boot [TEXT]        the steps on booted nodes, as root with Docker
  */
 import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -157,14 +157,16 @@ async function onBootedNodes(): Promise<void> {
   buildImage('public.ecr.aws/nginx/nginx:1.29', 'CMD ["/bin/httpd", "-f", "-v", "-p", "80", "-h", "/"]');
   const boot = await openBoot(true);
   if (typeof boot === 'number') process.exit(boot);
-  await inAccount({ boot }, (account) => expectEnd(account, account.start('--yes'), 0, ALL_PASSED));
+  const steps = Object.fromEntries(Object.entries(ALL_PASSED).filter(([step]) => new RegExp(text).test(step)));
+  const flags = ['--yes', '--only', Object.keys(steps).join()];
+  await inAccount({ boot }, (account) => expectEnd(account, account.start(...flags), 0, steps));
 }
 
 const [kind = '', text = ''] = process.argv.slice(2);
 const groups: Readonly<Record<string, Readonly<Record<string, () => Promise<void>>>>> = {
   faults: Object.fromEntries(Object.entries(FAULTS).map(([name, fault]) => [name, () => plantFault(name, fault)])),
   accounts: ACCOUNTS,
-  boot: { 'all steps pass on booted nodes': onBootedNodes },
+  boot: { [`${Object.keys(ALL_PASSED).join(', ')} pass on booted nodes`]: onBootedNodes },
 };
 const chosen = Object.entries(groups[kind] ?? {}).filter(([name]) => new RegExp(text).test(name));
 check(chosen.length > 0, 'the arguments select a test');

@@ -45,9 +45,19 @@ export async function crash({ session }: TestRun, node: string): Promise<void> {
   await ec2.send(new TerminateInstancesCommand({ InstanceIds: [node], Force: true, SkipOsShutdown: true }));
 }
 
-/** Freezes the agent. `systemctl stop` would make it drain, and systemd would start it again after a kill. */
-export const stopAgent = (test: TestRun, node: string): Promise<string> =>
-  onNode(test, node, 'systemctl kill --kill-who=main --signal=SIGSTOP synkti.service');
+/**
+ * `systemctl stop` would make the agent drain, and systemd would start it again after a kill. SIGSTOP alone does not last,
+ * because the function asks systemd to stop the agent, which continues it and thaws its cgroup. So it moves to a frozen cgroup
+ * that systemd does not know. An emulated node has no cgroup, and nothing continues its agent.
+ */
+const STOP_AGENT = `set -e
+systemctl kill --kill-who=main --signal=SIGSTOP synkti.service
+[ -e /sys/fs/cgroup/system.slice/synkti.service ] || exit 0
+mkdir -p /sys/fs/cgroup/stopped
+echo 1 > /sys/fs/cgroup/stopped/cgroup.freeze
+systemctl show --property=MainPID --value synkti.service > /sys/fs/cgroup/stopped/cgroup.procs`;
+
+export const stopAgent = (test: TestRun, node: string): Promise<string> => onNode(test, node, STOP_AGENT);
 
 /** Runs a script as root, and returns its output. SSM may not know a new node yet. @throws Failure */
 export function onNode(test: TestRun, node: string, script: string): Promise<string> {

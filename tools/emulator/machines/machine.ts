@@ -121,6 +121,10 @@ export class Machine {
           onPowerOff();
       }
     };
+    // The real systemctl of a machine in a container sends no requests.
+    if ('EMULATOR_CONTAINER' in environment && /\b(systemctl stop|poweroff)\b/.test(script)) {
+      onEvent({ type: 'stop-requested', instanceId });
+    }
     return runShell({ script, directory, environment, mainPid: this.mainPid, unit, timeoutMs, onRequest, onGroup });
   }
 

@@ -60,7 +60,13 @@ export function runShell(options: ShellOptions): Promise<ShellResult> {
       writeFileSync(join(stubs, name), text);
       chmodSync(join(stubs, name), 0o755);
     }
-    const child = spawn('/bin/sh', ['-c', script.replaceAll(REAL, '$1')], {
+    // A machine in a container has the real commands.
+    const container = environment.EMULATOR_CONTAINER;
+    const words =
+      container === undefined
+        ? ['-c', script.replaceAll(REAL, '$1')]
+        : ['-c', 'exec docker exec "$0" /bin/sh -c "$1"', container, script];
+    const child = spawn('/bin/sh', words, {
       cwd: directory,
       detached: true,
       env: {

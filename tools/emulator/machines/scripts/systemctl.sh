@@ -2,9 +2,6 @@
 # Replaces systemctl on an emulated machine, whose only unit is $EMULATOR_UNIT. It writes its requests to file
 # descriptor 3, and ../shell.ts carries them out.
 
-# On a machine with its own systemd, the main process is not a child of the emulator.
-if [ "$1" = kill ] && [ -n "$EMULATOR_CONTAINER" ]; then exec docker exec "$EMULATOR_CONTAINER" systemctl "$@"; fi
-
 verb='' unit='' block=yes sig=SIGTERM
 while [ $# -gt 0 ]; do
   case "$1" in
