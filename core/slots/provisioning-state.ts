@@ -224,9 +224,16 @@ export const retrySoon = (state: Provisioning, ctx: Context): Provisioning => ({
 });
 
 /** Enters the stage `watch`. The first check is due one interval after the launch, or now if that time has passed. */
-export function startWatching(state: Provisioning, instanceId: string, launchedMs: MonoMs, ctx: Context): Provisioning {
+export function startWatching(
+  state: Provisioning,
+  instanceId: string,
+  launchedMs: MonoMs,
+  ctx: Context,
+  isOnDemand = false,
+): Provisioning {
   const dueMs = after(ctx.nowMs, Math.max(0, launchedMs + WATCH_INTERVAL_MS - ctx.nowMs));
-  return { ...resetAttempt(state), launched: { instanceId, atMs: launchedMs }, stage: 'watch', lastError: null, dueMs };
+  const launched = { instanceId, atMs: launchedMs, ...(isOnDemand && { isOnDemand }) };
+  return { ...resetAttempt(state), launched, stage: 'watch', lastError: null, dueMs };
 }
 
 /**

@@ -30,7 +30,13 @@ export function handleSearchResult(state: Provisioning, outcome: Outcome<'findNo
 
   const live = found.find(isLiveNode);
   if (live?.slotLaunch) {
-    const watching = startWatching({ ...state, slotLaunch: live.slotLaunch }, live.instanceId, ctx.nowMs, ctx);
+    const watching = startWatching(
+      { ...state, slotLaunch: live.slotLaunch },
+      live.instanceId,
+      ctx.nowMs,
+      ctx,
+      live.lifecycle === 'on-demand',
+    );
     return { ...watching, event: 'launched' };
   }
   if (found.length > 0) {
@@ -67,7 +73,13 @@ export function handleWatchResult(
   // Another caller may have replaced the node already.
   const newer = nodes.find((node) => isLiveNode(node) && generationOf(node) > state.slotLaunch.generation);
   if (newer?.slotLaunch) {
-    return startWatching({ ...state, slotLaunch: newer.slotLaunch }, newer.instanceId, ctx.nowMs, ctx);
+    return startWatching(
+      { ...state, slotLaunch: newer.slotLaunch },
+      newer.instanceId,
+      ctx.nowMs,
+      ctx,
+      newer.lifecycle === 'on-demand',
+    );
   }
 
   // A node that EC2 does not list has not necessarily ended, because new instances appear with a delay.

@@ -232,8 +232,12 @@ function catchUp(state: Provisioning, { slotLaunch }: SlotRecord): Provisioning 
   return { ...resetAttempt(state), slotLaunch, retries };
 }
 
-function watchRecordedNode(state: Provisioning, { instanceId, atMs }: LaunchedNode, ctx: Context): Provisioning {
-  return { ...startWatching(state, instanceId, toMonotonicTime(atMs, ctx), ctx), event: 'launched' };
+function watchRecordedNode(
+  state: Provisioning,
+  { instanceId, atMs, isOnDemand }: LaunchedNode,
+  ctx: Context,
+): Provisioning {
+  return { ...startWatching(state, instanceId, toMonotonicTime(atMs, ctx), ctx, isOnDemand), event: 'launched' };
 }
 
 /** Waits while another caller holds the claim. Once the claim has timed out, searches for a node that it launched. */
@@ -292,7 +296,7 @@ function handleRecordResult(state: Provisioning, outcome: WriteOutcome, ctx: Con
   if (!mustExist(launched, 'A provisioning records a node only after it has launched one.'))
     return retrySoon(state, ctx);
   if (shouldRetryWrite(state, outcome)) return retrySoon(state, ctx);
-  return startWatching(state, launched.instanceId, launched.atMs, ctx);
+  return startWatching(state, launched.instanceId, launched.atMs, ctx, launched.isOnDemand);
 }
 
 /** After a conflict, the record has changed since it was read, so the same write can never succeed. */

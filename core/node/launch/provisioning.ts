@@ -15,7 +15,7 @@ import type { LogFields } from '../../log.js';
 import { newestSpec, provenSpec } from '../../release/versions.js';
 import { scaledTasks } from '../../sizes/node-sizes.js';
 import { launchRecordCall } from '../../slots/launch.js';
-import { isInterrupted } from '../../slots/nodes.js';
+import { inSlot, isInterrupted, isLiveNode } from '../../slots/nodes.js';
 import { planAttempt } from '../../slots/plan.js';
 import { dueCall, handleResponse, markSent, withRefusalTime } from '../../slots/provisioning.js';
 import {
@@ -185,6 +185,13 @@ export const isOnDemandRequested = ({ gossip }: ReadonlyState): boolean =>
 /** A task still counts as waiting for up to this long after its node has started. */
 const RECOUNT_MS = 90_000;
 
+/** A listing can be old, so a node counts as booting only for a while. */
+const isNewOnDemandNode = (node: NodeView, wallMs: number): boolean =>
+  node.lifecycle === 'on-demand' &&
+  isLiveNode(node) &&
+  node.phase == null &&
+  wallMs - node.launchTimeMs < 2 * RECOUNT_MS;
+
 /** Without a sizer that names the slots (`urgentSlots`), each urgent waiting task gets one of the lowest empty slots. */
 function isAwaitedUrgently(state: ReadonlyState, slot: number, { wallMs }: Step): boolean {
   if (scaledTasks(state.spec) !== null) return false;
@@ -195,8 +202,15 @@ function isAwaitedUrgently(state: ReadonlyState, slot: number, { wallMs }: Step)
   const served = live.filter(
     ({ meta, incarnation }) => meta.lifecycle === 'on-demand' && wallMs - incarnation < RECOUNT_MS,
   );
-  const lower = [...slotsOf(state.spec)].filter((other) => other < slot && !isSlotOccupied(state, other));
-  return served.length + lower.length < urgentTasks;
+  // The successor of a task's last node can be On-Demand too, in any slot.
+  const launches = [...state.provisionings.values()];
+  const bootsOnDemand = (other: number): boolean =>
+    state.provisionings.get(other)?.launched?.isOnDemand === true ||
+    launches.some(({ listed }) => inSlot(other, listed).some((node) => isNewOnDemandNode(node, wallMs)));
+  const ahead = [...slotsOf(state.spec)].filter(
+    (other) => other !== slot && !isSlotOccupied(state, other) && (other < slot || bootsOnDemand(other)),
+  );
+  return served.length + ahead.length < urgentTasks;
 }
 
 /** Passes a response to the slot's provisioning, and reacts to what that changed. */
