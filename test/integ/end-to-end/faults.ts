@@ -28,9 +28,11 @@ export function deny(aws: AwsEmulator, role: string, Action: string, Resource = 
   aws.declared.set(Action, () => [{ ...policy, properties }]);
 }
 
-export function disableRules(aws: AwsEmulator, name: RegExp): void {
+/** A rule's name is cut short, so the pattern may match any of its settings. */
+export function disableRules(aws: AwsEmulator, settings: RegExp): void {
   for (const rule of aws.bus.rules()) {
-    if (name.test(rule.Name) && rule.State === 'ENABLED') aws.bus.putRule({ ...rule, State: 'DISABLED' });
+    if (settings.test(JSON.stringify(rule)) && rule.State === 'ENABLED')
+      aws.bus.putRule({ ...rule, State: 'DISABLED' });
   }
 }
 
@@ -80,7 +82,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   },
   'the rule for interruption notices is disabled': {
     only: 'fallback,cloudwatch',
-    plant: (aws) => disableRules(aws, /Interruptions/),
+    plant: (aws) => disableRules(aws, /Spot Instance Interruption Warning/),
     fails: [/^fallback: A function launches/],
     evidence: /Interruptions.*\n?.*DISABLED/,
   },
