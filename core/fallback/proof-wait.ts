@@ -248,11 +248,18 @@ export function describeTrialProblem(trial: Trial): Problem {
   return { text: printable(trialText(trial)), log: trial.log.map(printable) };
 }
 
+const BEFORE_AGENT =
+  'Its agent never reported, so the step before may hang: machine.bootCommands, or the download of packages and the agent.';
+const WHILE_DOWNLOADING =
+  'It last reported that it was downloading images and files. Check their names, and that nodes can reach them.';
+
 /** @param nodes the nodes that ended during their boot, newest first */
 function describeFailedBoots(nodes: readonly NodeView[]): Problem {
   invariant(nodes.length > 0, 'A version is only blamed for failed boots if a node failed to boot.');
-  const { instanceId, endReason = null } = nodes[0] ?? {};
-  const advice = ADVICE_BY_END_REASON[endReason ?? ''] ?? 'The node was not healthy within failover.bootTimeout.';
+  const { instanceId, endReason = null, progress = null } = nodes[0] ?? {};
+  const lastStep = progress === null ? BEFORE_AGENT : WHILE_DOWNLOADING;
+  const advice =
+    ADVICE_BY_END_REASON[endReason ?? ''] ?? `The node was not healthy within failover.bootTimeout. ${lastStep}`;
   const text = `${countText(nodes.length, 'node')} ended during the boot (${endReason}). ${advice} For the console: aws ec2 get-console-output --instance-id ${instanceId}`;
   return { text, log: [] };
 }

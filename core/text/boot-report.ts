@@ -20,6 +20,11 @@ const REPORT = new RegExp(
   'gm',
 );
 
+const AWS_CLI_FAILED = 'This node cannot boot: aws s3 ';
+/** The boot script names only its command. These words of the AWS CLI tell a denial from a missing route, and hold no user's text. */
+const AWS_CLI_ERROR =
+  /An error occurred \(\w+\) when calling the \w+ operation(?:: (?:Forbidden|Not Found))?|Connect timeout on endpoint|Could not connect to the endpoint/g;
+
 /** Returns the last reason in the output of a console that still holds, or null. It is not sanitized for a terminal. */
 export function bootReportIn(output: string): string | null {
   const reports = [...output.matchAll(REPORT)].map(([, text = '']) => text);
@@ -27,6 +32,8 @@ export function bootReportIn(output: string): string | null {
   const last = reports.findLast(
     (text, at) => text !== HAS_STARTED && (at > recoveredAt || !text.startsWith(CANNOT_START)),
   );
+  const answer = last?.startsWith(AWS_CLI_FAILED) ? output.match(AWS_CLI_ERROR)?.at(-1) : undefined;
+  if (answer !== undefined) return `${last}: ${answer}`;
   // systemd repeats the agent's last line after its own words.
   return last?.replace(`${FAILED}: synkti: `, '') ?? null;
 }

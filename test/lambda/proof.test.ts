@@ -144,6 +144,19 @@ describe('a deployment', () => {
     expect(Reason).toMatch(/2 nodes ended during the boot .* The boot script failed\./);
   });
 
+  it.each([
+    ['before its agent', null, 'machine.bootCommands'],
+    ['in a download', { atMs: EPOCH_MS, writtenMiB: 9 }, 'downloading images and files'],
+  ])('names the last step of a node that ran out of time %s', async (_, progress, step) => {
+    const ended = { ...UNBOOTED, endReason: 'Client.UserInitiatedShutdown', progress };
+    const { Reason } = await deploy({
+      type: 'Create',
+      nodes: () => [tried(1, ended), tried(2, ended)],
+      record: () => null,
+    });
+    expect(Reason).toContain(step);
+  });
+
   it('fails if the agent of the new node reports nothing', async () => {
     const { Status, Reason, minutes } = await deploy({});
     expect([Status, minutes]).toEqual(['FAILED', 30]);

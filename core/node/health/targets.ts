@@ -34,6 +34,7 @@ export function addNewTargets({ spec, workloads, targets }: Writable<'targets'>,
         state: 'unknown',
         dueMs: nowMs,
         retries: 0,
+        lastError: null,
         handOverMs: NEVER,
         health: null,
         healthDueMs: nowMs,
@@ -78,10 +79,12 @@ function handleResponse(
   if (outcome.ok || (action === 'deregister' && countsAsDeregistered(state, target, outcome.error))) {
     target.state = action === 'register' ? 'registered' : 'removed';
     target.retries = 0;
+    target.lastError = null;
     target.dueMs = step.nowMs;
     return;
   }
   target.dueMs = step.wakeIn(backoffMs(target.retries++, step.rng, 500, 10_000));
+  target.lastError = outcome.error;
   const { code, message } = outcome.error;
   step.log('warn', `${action}-failed`, { targetGroup: target.arn, error: code, message });
 }

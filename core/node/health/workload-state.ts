@@ -1,5 +1,5 @@
 /** What a node knows about its workloads, and about their registrations with the load balancer. */
-import type { TargetHealth } from '../../cloud/calls.js';
+import type { CloudError, TargetHealth } from '../../cloud/calls.js';
 import type { WorkloadSpec } from '../../spec/spec.js';
 import type { MonoMs } from '../../time.js';
 import type { WorkloadStatus } from '../port.js';
@@ -70,6 +70,8 @@ export interface Target {
   dueMs: MonoMs;
   /** The number of such calls that have failed in a row. */
   retries: number;
+  /** Why the last of them failed. It is null after a success. */
+  lastError: CloudError | null;
   /** When a draining node can rely on a peer to take this target's requests, or `NEVER` while no peer serves them. */
   handOverMs: MonoMs;
   /** The load balancer's latest verdict, or null if there is none: see target-health.ts. */

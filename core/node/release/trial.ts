@@ -122,11 +122,12 @@ function findUnreadyTarget(state: ReadonlyState): SlowWorkload | null {
     state.targets.find((candidate) => candidate.state === 'unknown' && shouldRunHere(state, candidate.workload));
   // There is nothing to report before the load balancer's first verdict.
   if (target === undefined || (target.state === 'registered' && target.health === null)) return null;
-  const { workload } = target;
+  const { workload, lastError } = target;
+  const answer = lastError === null ? '' : ` AWS answered: ${lastError.message} (${lastError.code})`;
   const describe = (when: string): string =>
     target.state === 'registered'
       ? `The load balancer has not called the workload ${workload} healthy ${when}.`
-      : `The node has not registered the workload ${workload} with the load balancer ${when}.`;
+      : `The node has not registered the workload ${workload} with the load balancer ${when}.${answer}`;
   return { workload, check: describeTargetHealth(target), describe };
 }
 

@@ -46,7 +46,10 @@ interface Break {
 }
 
 const BREAKS: Readonly<Record<string, Break>> = {
-  download: { code: deny('s3:GetObject'), cause: /reported: "This node cannot boot: aws s3 cp .*agent\.mjs failed"/ },
+  download: {
+    code: deny('s3:GetObject'),
+    cause: /reported: "This node cannot boot: aws s3 cp .*agent\.mjs failed: .*\(403\)/,
+  },
   spec: { code: deny('ssm:GetParameter'), cause: /reported: "The agent cannot start: .*\/synkti\/spec\/spec.*Denied/ },
   secret: { code: deny('secretsmanager:GetSecretValue'), cause: /reported: "The agent cannot start: .*secret/i },
   agent: { flags: '-c synkti:bundles=$PWD/../broken', cause: /reported: "The agent failed: a broken bundle"/ },

@@ -12,6 +12,7 @@ import {
   ListObjectsV2Command,
   paginateListObjectsV2,
   S3Client,
+  type S3ServiceException,
 } from '@aws-sdk/client-s3';
 import { POWER_OFF_EXIT_CODE } from '../../../core/node/port.js';
 import { type BootingNode, type BootPlan, DeployError, type MachinePlace, unzip } from '../../emulator/index.js';
@@ -53,6 +54,9 @@ export const NODE_MACHINE = {
   }),
 };
 
+/** What `aws s3 cp` prints if it may not read an object. */
+const CLI_FORBIDDEN = 'fatal error: An error occurred (403) when calling the HeadObject operation: Forbidden';
+
 /** Creates `MachineOptions.plan` for one emulator. */
 export function planFromUserData(): (node: BootingNode) => Promise<BootPlan> {
   const fetched = new Map<string, Promise<void>>();
@@ -79,7 +83,9 @@ export function planFromUserData(): (node: BootingNode) => Promise<BootPlan> {
     } catch (error) {
       const { name, message } = error instanceof Error ? error : { name: '', message: String(error) };
       // Like the boot script, which names the command that has failed, but not its error.
-      node.print(`${name}: ${message}\nsynkti: This node cannot boot: ${step} failed`);
+      const isForbidden = (error as Partial<S3ServiceException>).$metadata?.httpStatusCode === 403;
+      const answer = isForbidden && step.startsWith('aws s3 cp') ? CLI_FORBIDDEN : `${name}: ${message}`;
+      node.print(`${answer}\nsynkti: This node cannot boot: ${step} failed`);
       throw new DeployError(
         'RESOURCE',
         `${instanceId} cannot download a file of its user data: ${name}: ${message}`,

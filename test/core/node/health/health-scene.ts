@@ -20,6 +20,7 @@ export class Scene {
   balancer = PASSES;
   /** The target groups whose answer differs from `balancer`, by their ARNs. */
   readonly groups: Record<string, TargetHealth> = {};
+  registerOutcome: Outcome = { ok: true, value: null };
   launchOutcome: Outcome = { ok: true, value: { instanceIds: ['i-9'], errors: [] } };
   /** By instance ID. This node is generation 4 of slot 1. */
   readonly peers: Record<string, Partial<Meta>> = {
@@ -72,6 +73,8 @@ export class Scene {
         return { ok: true, value: { etag: call.body } };
       case 'readTargetHealth':
         return { ok: true, value: this.groups[call.targetGroupArn] ?? this.balancer };
+      case 'registerTarget':
+        return this.registerOutcome;
       case 'launch':
         return this.launchOutcome;
       case 'writeSlotRecord':

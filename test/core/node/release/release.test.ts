@@ -71,6 +71,14 @@ describe('a node with a new version', () => {
     });
   });
 
+  it('quotes the answer of AWS if it cannot register', () => {
+    const scene = onTrial();
+    scene.registerOutcome = { ok: false, error: { kind: 'configuration', code: 'AccessDenied', message: 'No.' } };
+    for (const target of scene.host.state.targets) target.state = 'unknown';
+    scene.pass(35);
+    expect(scene.record?.trial?.reason).toMatch(/not registered .* AWS answered: No\. \(AccessDenied\)$/);
+  });
+
   it('only notes the first failure, and makes way for a node in another zone', () => {
     const scene = onTrial(null);
     scene.pass(9, { health: 'unhealthy', exits: 3 });
