@@ -33,7 +33,7 @@ interface SandboxOptions {
   readonly environment: Readonly<Record<string, string>>;
   readonly directory: string;
   readonly log: LogFile;
-  /** Receives each line of the standard output. */
+  /** Receives each line of both streams. Warnings and errors go to the standard error. */
   readonly onLine: (line: string) => void;
   readonly onGroup: (pid: number) => void;
   readonly onEnded: () => void;
@@ -125,9 +125,10 @@ export class Sandbox {
       detached: true,
       stdio: ['ignore', 'pipe', 'pipe'],
     });
-    this.#child.stdout?.on('data', (data: Buffer) => options.log.write(data));
-    if (this.#child.stdout !== null) createInterface(this.#child.stdout).on('line', options.onLine);
-    this.#child.stderr?.on('data', (data: Buffer) => options.log.write(data));
+    for (const stream of [this.#child.stdout, this.#child.stderr]) {
+      stream?.on('data', (data: Buffer) => options.log.write(data));
+      if (stream !== null) createInterface(stream).on('line', options.onLine);
+    }
     this.#child.once('error', (error) => this.#exited(error.message));
     this.#child.once('exit', (code, name) =>
       this.#exited(name === null ? `exit status ${code}` : `signal: ${name.toLowerCase()}`),
