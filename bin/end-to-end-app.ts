@@ -14,7 +14,7 @@ import {
   Stack,
   aws_events_targets as targets,
 } from 'aws-cdk-lib';
-import { SynktiCluster, Workload } from 'synkti';
+import { LoadBalancing, SynktiCluster, Workload } from 'synkti';
 
 interface StackInput {
   readonly stack: string;
@@ -46,6 +46,7 @@ interface WebInput extends StackInput {
   readonly zones: string[];
   /** If this is null, the cluster has the default types. */
   readonly types: readonly string[] | null;
+  readonly hasBalancer: boolean;
   /** The version `bad` exits at once. */
   readonly version: string;
 }
@@ -70,11 +71,12 @@ export function webStack(input: WebInput, app = new App()): Stack {
       // A rehearsal without Docker runs a stub instead of the container, which exits for this value.
       environment: { VERSION: input.version, ...(isBad && { STARTUP_MS: 'never' }) },
     }),
+    loadBalancing: input.hasBalancer ? undefined : LoadBalancing.none(),
     workloadLogGroup,
     monitoring: { dashboard: true, alarms: true },
   });
   addOutputs(stack, {
-    Address: cluster.loadBalancer?.loadBalancerDnsName,
+    Address: cluster.loadBalancer?.loadBalancerDnsName ?? 'none',
     WorkloadLog: workloadLogGroup.logGroupName,
   });
   return stack;

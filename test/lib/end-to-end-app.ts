@@ -20,7 +20,7 @@ export function endToEndStacks(folder: string) {
     app.synth();
     return { stack, path: join(outdir, stack.templateFile) };
   };
-  const web = { ...common, cluster: 'e2e-abc123-web', nodes: 2, zones, types: null, version: 'bad' };
+  const web = { ...common, cluster: 'e2e-abc123-web', nodes: 2, zones, types: null, hasBalancer: true, version: 'bad' };
   const timer = {
     ...common,
     run: 'abc123',

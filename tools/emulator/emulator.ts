@@ -285,7 +285,10 @@ function servicesOf(
     ...(options.otherServices === undefined ? [cloudtrailService(iam, clock.wall)] : []),
     secretsService(parts.secrets),
     stsService({ iam, credentials, now: clock.wall, sessionMs: options.roleSessionMs }),
-    fisService(run, iam, controls.interrupt),
+    fisService(run, iam, (instanceId) => {
+      controls.recommendRebalance(instanceId);
+      controls.interrupt(instanceId);
+    }),
     iamService(iam, () => !run.faults.options.isNewAccount || model.serviceRoles.has('spot.amazonaws.com')),
     cloudformationService({ stacks, cloud: parts.emulator }),
     eventsService(bus, deliverer, clock),

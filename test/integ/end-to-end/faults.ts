@@ -40,7 +40,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'a function may not read the spec': {
     only: 'job',
     plant: (aws) => deny(aws, 'Lifecycle', 'ssm:GetParameter'),
-    fails: [/^job: synkti up creates/],
+    fails: [/^job: synkti up creates/, /^deletion: The deletion of the job cluster/],
     // Only a stack that was not rolled back still has this log.
     evidence: /"service":"lifecycle".*ssm:GetParameter/,
   },
@@ -88,7 +88,8 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   },
   'new nodes lose access to the key of their gossip': {
     only: 'releases',
-    plant: (aws, output) => output.includes('A good version') && deny(aws, 'NodeRole', 'secretsmanager:GetSecretValue'),
+    plant: (aws, output) =>
+      /PASSED +releases: A container/.test(output) && deny(aws, 'NodeRole', 'secretsmanager:GetSecretValue'),
     fails: [/^releases: A good version/, /^releases: A bad version/],
     evidence: /"action": "secretsmanager:GetSecretValue"/,
   },

@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { inParallel } from '../../../aws/parallel.js';
 import { zip } from '../../../aws/zip.js';
+import { AwsError } from '../../../tools/emulator/wire/error.js';
 import { openBoot } from '../../../tools/rehearsal/boot/network.js';
 import { buildImage } from '../../agent/drivers/engine.js';
 import { check, say } from '../journeys/shell.js';
@@ -99,6 +100,25 @@ const ACCOUNTS: Readonly<Record<string, () => Promise<void>>> = {
       const run = account.start('--yes', '--only', 'job,fallback');
       await expectEnd(account, run, 3, { job: 'skipped', fallback: 'skipped' });
       check(/PASSED +job: The job .* a crash/.test(run.output), 'the other checks have run', run.output);
+    }),
+  'if a policy bans EC2 Fleet, the plan says so, and nothing is created': () =>
+    inAccount({}, async (account) => {
+      deny(account.aws, '', 'ec2:CreateFleet');
+      const run = account.start('--yes');
+      check((await run.code) === 3 && /Skips: +job, service[^$]*organization/.test(run.output), 'it stops', run.output);
+      check(account.leftovers().length === 0, 'nothing is left', account.leftovers().join('\n'));
+    }),
+  'without load balancers, only the check of requests is skipped': () =>
+    inAccount({}, async (account) => {
+      account.aws.elb.model.createBalancer = () => {
+        throw new AwsError(
+          'OperationNotPermitted',
+          'This AWS account currently does not support creating load balancers.',
+        );
+      };
+      const run = account.start('--yes', '--only', 'service,fallback,cloudwatch');
+      await expectEnd(account, run, 3, { service: 'skipped', fallback: 'passed', cloudwatch: 'passed' });
+      check(run.output.match(/SKIPPED/g)?.length === 1, 'the other checks have run', run.output);
     }),
   'a GPU task passes with stand-ins': async () => {
     const folder = mkdtempSync(join(tmpdir(), 'synkti-gpu-'));

@@ -15,10 +15,14 @@ export const STAYS =
 export function planText(plan: TestPlan, others: readonly string[], width: number): string {
   const { steps, obstacles, freeTypes, limitMinutes } = plan;
   const row = (head: string, text: string): string[] => wrap(text, width, `${head}:`.padEnd(10));
-  const skips = steps.flatMap((step) => {
+  const skipped = steps.flatMap((step) => {
     const isPartly = obstacles.interruptions !== undefined && STEPS[step].interruptions > 0;
-    if (obstacles[step] !== undefined) return row('Skips', `${step}, because ${obstacles[step]}.`);
-    return isPartly ? row('Skips', `the interruption in ${step}, because ${obstacles.interruptions}.`) : [];
+    if (obstacles[step] !== undefined) return [{ what: step as string, reason: obstacles[step] }];
+    return isPartly ? [{ what: `the interruption in ${step}`, reason: obstacles.interruptions }] : [];
+  });
+  const skips = [...new Set(skipped.map(({ reason }) => reason))].flatMap((reason) => {
+    const names = skipped.flatMap((one) => (one.reason === reason ? one.what : []));
+    return row('Skips', `${names.join(', ')}, because ${reason}.`);
   });
   return [
     ...wrap(`An end-to-end test of Synkti in account ${plan.account}, ${plan.region}:`, width),

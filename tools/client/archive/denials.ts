@@ -1,5 +1,6 @@
 /** Finds the calls that AWS has denied, in logs, in the output of commands, and in CloudTrail. */
 import { z } from 'zod';
+import { classify } from '../../../aws/errors.js';
 import { serviceUrl } from '../../../aws/hosts.js';
 import { pause } from '../../../aws/pause.js';
 import { jsonIn } from '../../../core/text/json.js';
@@ -41,6 +42,7 @@ const deniedEvent = z.object({
 
 /** CloudTrail allows two lookups a second, of 50 events each. */
 const LOOKUP_MS = 550;
+const PAGE_SIZE = 50;
 const MAX_LOOKUPS = 400;
 
 /**
@@ -58,22 +60,38 @@ export async function readTrail(session: Session, prefix: string, sinceMs: numbe
     targetPrefix: 'com.amazonaws.cloudtrail.v20131101.CloudTrail_20131101',
     timeoutMs: 20_000,
   };
-  const input = { StartTime: Math.floor(sinceMs / 1_000), MaxResults: 50 };
+  // Reads are by far the most events, so they must not crowd out the changes.
+  for (const AttributeValue of ['false', 'true']) {
+    const LookupAttributes = [{ AttributeKey: 'ReadOnly', AttributeValue }];
+    const input = { StartTime: Math.floor(sinceMs / 1_000), MaxResults: PAGE_SIZE, LookupAttributes };
+    for await (const event of lookUp(session, trail, input)) found.push(...denialOf(event, prefix));
+  }
+}
+
+async function* lookUp(session: Session, trail: JsonService, input: object): AsyncGenerator<string> {
   let NextToken: string | undefined;
   for (let lookups = 0; lookups < MAX_LOOKUPS; lookups++) {
-    const answer = page.parse(await callJson(session, trail, 'LookupEvents', { ...input, NextToken }));
-    for (const { CloudTrailEvent } of answer.Events) {
-      const event = deniedEvent.safeParse(jsonIn(CloudTrailEvent)).data;
-      const caller = event?.userIdentity.sessionContext.sessionIssuer.arn.split('/').at(-1);
-      if (event === undefined || caller?.startsWith(prefix) !== true) continue;
-      // The message names the permission, which can differ from the call.
-      const action =
-        denialsIn(event.errorMessage)[0]?.action ?? `${event.eventSource.split('.')[0]}:${event.eventName}`;
-      found.push({ action, caller });
-    }
-    NextToken = answer.NextToken ?? undefined;
-    if (NextToken === undefined) return;
     await pause(LOOKUP_MS, new AbortController().signal);
+    const answer = await callJson(session, trail, 'LookupEvents', { ...input, NextToken }).catch((error: unknown) => {
+      if (classify(error).kind !== 'throttle') throw error;
+    });
+    if (answer === undefined) continue;
+    const { Events, NextToken: next } = page.parse(answer);
+    yield* Events.map(({ CloudTrailEvent }) => CloudTrailEvent);
+    if (next == null) return;
+    NextToken = next;
   }
-  throw new Error(`Only the newest ${MAX_LOOKUPS * input.MaxResults} events of the account were read.`);
+  throw new Error('The account has too many events, so only the newest were read.');
+}
+
+/** The SSM Agent keeps trying these. The role of the nodes leaves them out on purpose. */
+const UNNEEDED = /^(ssm:List(Instance)?Associations|ec2messages:\w+)$/;
+
+function denialOf(json: string, prefix: string): Denial[] {
+  const event = deniedEvent.safeParse(jsonIn(json)).data;
+  const caller = event?.userIdentity.sessionContext.sessionIssuer.arn.split('/').at(-1);
+  if (event === undefined || caller?.startsWith(prefix) !== true) return [];
+  // The message names the permission, which can differ from the call.
+  const action = denialsIn(event.errorMessage)[0]?.action ?? `${event.eventSource.split('.')[0]}:${event.eventName}`;
+  return UNNEEDED.test(action) ? [] : [{ action, caller }];
 }

@@ -216,7 +216,9 @@ async function addNodes(collector: Collector): Promise<void> {
   );
   await inParallel(byInterest.slice(0, MOST.nodes), async ({ instanceId, state }) => {
     const output = await collector.read(`consoles/${instanceId}.txt`, async () => {
-      const { Output = '' } = await ec2.send(new GetConsoleOutputCommand({ InstanceId: instanceId }));
+      // The buffered output of a running node can be old. Only Nitro instances offer the latest.
+      const read = (Latest?: true) => ec2.send(new GetConsoleOutputCommand({ InstanceId: instanceId, Latest }));
+      const { Output = '' } = await (state === 'running' ? read(true).catch(() => read()) : read());
       return Buffer.from(Output, 'base64').toString('utf8');
     });
     if (subject.isOfTest === true ? output : bootReportIn(output ?? '')) {

@@ -1,10 +1,12 @@
 /** Decides what the end-to-end test can do in an account, and what that may cost. It changes nothing. */
 import { deniedAction } from '../../../aws/failure.js';
 import { gpuModelOf } from '../../../core/hardware/gpu-models.js';
+import { refusalSummary } from '../../../core/slots/refusal.js';
 import { UserError } from '../../../core/text/user-error.js';
 import { isOnFreePlan } from '../account/free-plan.js';
 import type { Session } from '../account/session.js';
 import { quotaGroup, quotaOf } from '../doctor/capacity-checks.js';
+import { tryLaunch } from '../doctor/dry-run.js';
 import { readIdentity } from '../doctor/gather.js';
 import { readOfferedTypes } from '../doctor/gather-account.js';
 import { readQuotas } from '../doctor/gather-quotas.js';
@@ -63,11 +65,12 @@ export async function planTest(session: Session, { run, release, steps, gpus }: 
   const freeTypes = (await isOnFreePlan(session)) === true ? FREE_TYPES : null;
   const job = { ...usual, types: freeTypes ?? usual.types };
   const gpu = gpus === undefined ? null : smallestFor((await upPlan('gpu', { gpus })).after);
-  const noGpu = gpu && (freeTypes ? 'the Free plan allows no GPU' : await lackOfRoom(session, gpu.types, 1));
+  const lock = await lockOfAccount(session, job.types);
+  const noGpu = gpu && (lock ?? (freeTypes ? 'the Free plan allows no GPU' : await lackOfRoom(session, gpu.types, 1)));
   const noInterruption = (await lackOfRoom(session, job.types, 1, ['spot'])) ?? (await lackOfFis(session));
   const [noJob, noService] = [
-    await lackOfRoom(session, job.types, 2),
-    await lackOfRoom(session, job.types, SERVICE_NODES + 1),
+    lock ?? (await lackOfRoom(session, job.types, 2)),
+    lock ?? (await lackOfRoom(session, job.types, SERVICE_NODES + 1)),
   ];
   const reasons = {
     job: noJob,
@@ -104,6 +107,14 @@ function smallestFor(record: UpRecord): UpRecord {
   const maxVcpus = Math.max(...record.gpus.map(vCpusOf));
   const types = record.types.filter((type) => gpuModelOf(type) != null && sizeOf(type).vCpus <= maxVcpus);
   return { ...record, maxVcpus, types };
+}
+
+/** Says why EC2 refuses the dry run of a Spot node. Returns null if it doesn't, or if the caller may not ask. */
+async function lockOfAccount(session: Session, types: readonly string[]): Promise<string | null> {
+  const tried = types.map((instanceType) => ({ instanceType, isArm: false }));
+  const { last } = await tryLaunch(session, tried, { usesSpot: true, subnetId: undefined });
+  if (last.outcome !== 'refused') return null;
+  return `EC2 refuses a dry run. ${refusalSummary({ ...last.error, kind: 'configuration' }).replace(/\.$/, '')}`;
 }
 
 /** Says why the quotas have no room for this many of the smallest nodes. Returns null if they have, or if they are unknown. */

@@ -5,6 +5,7 @@
  *
  * Nothing that costs money is created before the timer has run, and the timer is deleted last.
  */
+import { CreateServiceLinkedRoleCommand } from '@aws-sdk/client-iam';
 import { VERSION } from '../../../aws/version.js';
 import { timeText } from '../../../core/text/format.js';
 import { type Denial, denialsIn, distinctDenials, readTrail } from '../archive/denials.js';
@@ -39,6 +40,7 @@ export async function runTest(test: TestRun, deadline: Date, save: (report: Test
   let timer: Outputs = {};
   const isArmed = await test.check('timer', 'A timer is ready to delete everything', async () => {
     await bootstrap(test);
+    if (plan.obstacles.interruptions === undefined) await createRoleOfFis(test);
     timer = await armTimer(test, deadline);
     test.fisRole = timer.FisRole ?? '';
     return `It will do so at ${timeText(deadline.getTime())} UTC.`;
@@ -82,6 +84,15 @@ async function bootstrap(test: TestRun): Promise<void> {
   if (ended.code !== 0) throw failureOf('cdk bootstrap', ended);
 }
 
+/** The first experiment would create this role, and can fail before IAM has spread it. It often exists already. */
+async function createRoleOfFis({ session }: TestRun): Promise<void> {
+  const iam = await session.client('iam');
+  await iam.send(new CreateServiceLinkedRoleCommand({ AWSServiceName: 'fis.amazonaws.com' })).catch(() => {});
+}
+
+/** The test's policy allows no launch, so EC2 denies the dry run of `synkti up`. That is no fault. */
+const DENIED_DRY_RUN = /Not checked: the dry run[^"]*"[^"]*"/g;
+
 function reportOf(
   test: TestRun,
   startedMs: number,
@@ -93,6 +104,7 @@ function reportOf(
     const verdicts = checks.filter((check) => check.step === step).map(({ verdict }) => verdict);
     return verdicts.includes('failed') ? 'failed' : verdicts.includes('skipped') ? 'skipped' : 'passed';
   };
+  const outputs = test.programs.transcript.map((text) => text.replace(DENIED_DRY_RUN, ''));
   const steps = [...new Set(checks.map(({ step }) => step))].sort(
     (a, b) => Number(a === 'deletion') - Number(b === 'deletion'),
   );
@@ -105,7 +117,7 @@ function reportOf(
     substitutedTypes: plan.freeTypes,
     steps: Object.fromEntries(steps.map((step) => [step, verdictOf(step)])),
     checks,
-    deniedCalls: distinctDenials([...denialsIn(JSON.stringify([checks, files, test.programs.transcript])), ...trail]),
+    deniedCalls: distinctDenials([...denialsIn(JSON.stringify([checks, files, outputs])), ...trail]),
     trailProblem,
     times,
   };

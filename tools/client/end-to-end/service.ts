@@ -14,7 +14,7 @@ import { crash, interrupt, onNode, stopAgent } from './faults.js';
 import { clusterOf, stackOf } from './names.js';
 import { SERVICE_NODES } from './plan.js';
 import type { RequestCounts } from './programs/requests.js';
-import { appOf, deploy, deployed, failureReason, type Outputs } from './stacks.js';
+import { appOf, deploy, deployed, failureReason, type Outputs, removeParts } from './stacks.js';
 import type { Step } from './steps.js';
 import { expect, issuesText, NotYet, type TestRun } from './test-run.js';
 
@@ -25,12 +25,7 @@ export async function testService(test: TestRun, timer: Outputs): Promise<void> 
   const [first = 'service'] = SERVICE_STEPS.filter((step) => steps.includes(step) && obstacles[step] === undefined);
   let outputs: Outputs = {};
   const create = async (): Promise<string> => {
-    outputs = await deployed(
-      test,
-      'web',
-      'cdk deploy',
-      await deploy(test, appOf(test, 'web', { version: '1' }), '--no-rollback'),
-    );
+    outputs = await createStack(test);
     return (await settled(test)).map(({ instanceType, lifecycle }) => `${instanceType} (${lifecycle})`).join(', ');
   };
   const isNeeded = steps.includes(first) && obstacles[first] === undefined;
@@ -54,7 +49,7 @@ export async function testService(test: TestRun, timer: Outputs): Promise<void> 
     'service',
     'No request fails in an interruption',
     (nodes) => underLoad(test, outputs, nodes),
-    obstacles.interruptions,
+    obstacles.interruptions ?? (test.hasBalancer ? undefined : NO_BALANCER),
   );
   const hasReplaced = await check('service', 'A crashed node is replaced', (nodes) => afterCrash(test, nodes));
   await check('fallback', 'A function launches exactly one replacement for a node whose agent is stopped', (nodes) =>
@@ -69,6 +64,20 @@ export async function testService(test: TestRun, timer: Outputs): Promise<void> 
     { outputs, timer, events },
     obstacles.cloudwatch ?? (!isUp && 'the service could not be deployed'),
   );
+}
+
+const NO_BALANCER = 'AWS does not let this account create load balancers. Ask AWS Support to enable them';
+
+/** Some new accounts may not create load balancers, and only the attempt shows that. Most checks don't need one. */
+async function createStack(test: TestRun): Promise<Outputs> {
+  const ended = await deploy(test, appOf(test, 'web', { version: '1' }), '--no-rollback');
+  if (ended.code === 0 || !test.hasBalancer || !ended.output.includes('does not support creating load balancers')) {
+    return deployed(test, 'web', 'cdk deploy', ended);
+  }
+  test.hasBalancer = false;
+  test.options.onStart('AWS has refused the load balancer. Starting again without it');
+  await removeParts(test, test.plan.run, ['web']);
+  return createStack(test);
 }
 
 const webCluster = ({ plan }: TestRun): string => clusterOf(plan.run, 'web');

@@ -8,19 +8,21 @@ import { collectEvidence, readLogGroup } from '../archive/evidence.js';
 import { clusterOf, PARTS, type Part, prefixOf, stackOf, TIMER_STACK } from './names.js';
 import { SERVICE_NODES } from './plan.js';
 import { findLeftovers, leftoverText, type SweepClients, sweep } from './sweep.js';
-import { type Ended, Failure, failureOf, NEVER, NotYet, type TestRun, type Waiter } from './test-run.js';
+import { type Ended, expect, Failure, failureOf, NEVER, NotYet, type TestRun, type Waiter } from './test-run.js';
 
 export type Outputs = Readonly<Record<string, string>>;
 
 /** Returns the files of an app with one stack of bin/end-to-end-app.ts. */
-export function appOf({ plan }: TestRun, part: 'timer' | 'web', settings: object): Record<string, string> {
+export function appOf({ plan, hasBalancer }: TestRun, part: 'timer' | 'web', settings: object): Record<string, string> {
   const { run, account, region, job, serviceZones: zones, freeTypes } = plan;
   const input = {
     stack: stackOf(run, part),
     env: { account, region },
     qualifier: job.qualifier,
     boundary: job.permissionsBoundary,
-    ...(part === 'web' ? { cluster: clusterOf(run, part), nodes: SERVICE_NODES, zones, types: freeTypes } : {}),
+    ...(part === 'web'
+      ? { cluster: clusterOf(run, part), nodes: SERVICE_NODES, zones, types: freeTypes, hasBalancer }
+      : {}),
     ...(part === 'timer' ? { run, prefix: prefixOf(run), clusters: PARTS.map((one) => clusterOf(run, one)) } : {}),
     ...settings,
   };
@@ -95,6 +97,7 @@ export async function retire(test: TestRun, part: Part, saveEvidence: () => void
   for (const [path, value] of Object.entries(files)) test.files[`${part}/${path}`] = value;
   saveEvidence();
   const deleteAsUser = async (): Promise<string> => {
+    const stackId = (await findStack(clients.cloudformation, stack))?.StackId;
     if (part === 'web') await clients.cloudformation.send(new DeleteStackCommand({ StackName: stack }));
     else {
       const ended = await programs.synkti(['down', '--cluster', cluster, '--yes'], { signal: test.limit(30) });
@@ -105,7 +108,15 @@ export async function retire(test: TestRun, part: Part, saveEvidence: () => void
       if (status === 'DELETE_FAILED') throw new Failure((await failureReason(test, part)) ?? status);
       return status === undefined || new NotYet(`The stack is in the state ${status}.`);
     });
-    // A cluster for tasks keeps its bucket on purpose. EC2's lists can be a minute old.
+    // A cluster for tasks keeps its bucket on purpose, and a custom resource only stands for an action.
+    const kept = (stackId === undefined ? [] : await stackEvents(clients.cloudformation, stackId)).flatMap(
+      ({ ResourceStatus, ResourceType = '', PhysicalResourceId }) =>
+        ResourceStatus === 'DELETE_SKIPPED' && !/^(AWS::S3|Custom)::/.test(ResourceType)
+          ? `${PhysicalResourceId} (${ResourceType})`
+          : [],
+    );
+    expect(kept.length === 0, `CloudFormation has kept these, which you must delete: ${kept.join(', ')}.`);
+    // EC2's lists can be a minute old.
     return test.until(5, async () => {
       const left = (await findLeftovers(clients, plan.run, part)).filter(
         ({ kind }) => kind !== 'bucket' || part === 'web',
@@ -130,7 +141,7 @@ export async function retire(test: TestRun, part: Part, saveEvidence: () => void
   await removeParts(test, plan.run, [part]).catch(() => {});
 }
 
-async function removeParts(test: Waiter, run: string, parts: readonly Part[]): Promise<void> {
+export async function removeParts(test: Waiter, run: string, parts: readonly Part[]): Promise<void> {
   const clients = await clientsOf(test.session);
   const round = async (): Promise<true | NotYet> => {
     const left = await sweep(clients, run, parts);

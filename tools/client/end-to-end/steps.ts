@@ -14,7 +14,7 @@ export const STEPS = {
     interruptions: 1,
     text: 'A container loses no request in an interruption, and a crashed node is replaced.',
   },
-  fallback: { minutes: 8, interruptions: 1, text: 'A Lambda function replaces a node whose agent is stopped.' },
+  fallback: { minutes: 12, interruptions: 1, text: 'A Lambda function replaces a node whose agent is stopped.' },
   releases: { minutes: 18, interruptions: 0, text: 'A good version rolls out, and a bad one rolls back.' },
   cloudwatch: { minutes: 2, interruptions: 0, text: 'Logs, metrics, and events arrive, and the dashboard is valid.' },
   gpu: {

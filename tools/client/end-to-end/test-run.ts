@@ -125,6 +125,8 @@ export class TestRun extends Waiter {
   readonly programs: Programs;
   /** This is the ARN of the role for FIS. The timer's stack sets it. */
   fisRole = '';
+  /** This becomes false if AWS refuses to create a load balancer. */
+  hasBalancer = true;
 
   readonly options: RunOptions;
 

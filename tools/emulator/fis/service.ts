@@ -67,7 +67,7 @@ const ACTIONS: Readonly<Record<string, string>> = {
 const actionOf = ({ method, path }: WireRequest): string | null =>
   ACTIONS[`${method} ${path.replace(/^(\/\w+)\/[^/]+$/, '$1/*')}`] ?? null;
 
-/** `interrupt` sends the notice to an instance. */
+/** `interrupt` sends a rebalance recommendation and the notice to an instance. AWS FIS sends both too. */
 export function fisService(
   { clock, noticeMs, model }: Run,
   iam: Iam,

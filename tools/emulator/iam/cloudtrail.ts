@@ -1,4 +1,4 @@
-/** CloudTrail's event history. It has only the calls that IAM denied, each kind once, and ignores the range of time. */
+/** CloudTrail's event history. It has only the calls that IAM denied, each kind once, and ignores the range of time and the filter. */
 import { z } from 'zod';
 import { jsonAction, jsonService } from '../wire/json-service.js';
 import type { Service } from '../wire/service.js';
@@ -13,7 +13,11 @@ export const cloudtrailService = (iam: Iam, now: () => number): Service =>
     targetPrefix: 'com.amazonaws.cloudtrail.v20131101.CloudTrail_20131101',
     actions: {
       LookupEvents: jsonAction(
-        { StartTime: z.number().optional(), MaxResults: z.int().min(1).max(50).optional() },
+        {
+          StartTime: z.number().optional(),
+          MaxResults: z.int().min(1).max(50).optional(),
+          LookupAttributes: z.array(z.unknown()).max(1).optional(),
+        },
         () => ({
           Events: iam.permissionLog
             .denials()
