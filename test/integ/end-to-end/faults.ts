@@ -40,7 +40,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'a function may not read the spec': {
     only: 'job',
     plant: (aws) => deny(aws, 'Lifecycle', 'ssm:GetParameter'),
-    fails: [/^job: synkti up creates/, /^deletion: The deletion of the job cluster/],
+    fails: [/^job: "synkti up" creates/, /^deletion: The deletion of the job cluster/],
     // Only a stack that was not rolled back still has this log.
     evidence: /"service":"lifecycle".*ssm:GetParameter/,
   },

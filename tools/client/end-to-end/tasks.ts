@@ -130,7 +130,7 @@ export async function testJob(test: TestRun): Promise<void> {
   const { job: noJob, interruptions } = test.plan.obstacles;
   const isUp = await test.check(
     'job',
-    'synkti up creates a cluster without nodes',
+    '"synkti up" creates a cluster without nodes',
     () => up(test, 'job', ['--max-vcpus', String(JOB_VCPUS)]),
     noJob,
   );
@@ -209,7 +209,7 @@ export async function testGpu(test: TestRun): Promise<void> {
   const flags = ['--gpus', gpu.models.join(','), '--max-vcpus', String(gpu.maxVcpus)];
   const isUp = await test.check(
     'gpu',
-    'synkti up creates a cluster with GPUs',
+    '"synkti up" creates a cluster with GPUs',
     () => up(test, 'gpu', flags),
     obstacles.gpu,
   );
