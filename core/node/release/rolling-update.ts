@@ -37,7 +37,7 @@ import { isRollbackDue } from './rollback.js';
 
 /** Carries out this node's part in a rolling update, if the node is outdated. */
 export function reconcileUpdate(
-  state: Writable<'update' | 'batch' | 'unhealthySinceMs' | 'blockedDisruption' | LeaveFields>,
+  state: Writable<'update' | 'postponement' | 'batch' | 'unhealthySinceMs' | 'blockedDisruption' | LeaveFields>,
   step: Step,
 ): void {
   if (state.meta.workload === 'healthy') state.unhealthySinceMs = null;
@@ -46,6 +46,8 @@ export function reconcileUpdate(
   if (drainsBeforeReplacement(state, step)) leave(state, 'update', null, step);
   if (isCurrent(state.revision, state.spec)) {
     releaseObsoleteReplacement(state);
+    // After a rollback, the replacement that the update has postponed is no longer needed.
+    if (state.update !== null) state.postponement = null;
     state.update = null;
     if (makesWayForSecondTrial(state) || cannotTakeOver(state, step)) leave(state, 'surplus', null, step);
     return;

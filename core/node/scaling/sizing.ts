@@ -13,19 +13,31 @@ import { criuFailureOf } from '../../tasks/suspend/failure.js';
 import type { WorkerRole } from '../../tasks/worker/port.js';
 import type { ReadonlyState, Writable } from '../access.js';
 import { awsTimeMs } from '../aws-time.js';
+import { runsEverywhere } from '../replicas/reported-replicas.js';
 import { LONG_AGO, type Step } from '../step.js';
 import { watchEmptySlots } from './empty-slots.js';
 import { findKeptNodes } from './kept-nodes.js';
 
 /** Returns what this node's task worker must know about the sizing of the cluster. */
-export const workerRole = ({ spec, scaling, gossip, phaseTag, repair }: ReadonlyState): WorkerRole => ({
+export const workerRole = (state: ReadonlyState): WorkerRole => roleOf(state, hasServiceStarted(state));
+
+/** A service without a check of its own counts as healthy from its start, so only the load balancer can tell. */
+function hasServiceStarted({ phaseTag, repair, targets, workloads, spec }: ReadonlyState): boolean {
+  const isUnconfirmed = ({ workload, wasHealthy, health }: ReadonlyState['targets'][number]): boolean =>
+    !wasHealthy &&
+    health?.state !== 'unknown' &&
+    workloads.get(workload)?.hasHealthCheck === false &&
+    runsEverywhere(spec, workload);
+  return (phaseTag.hasServed || repair?.hasServedBefore) && !targets.some(isUnconfirmed);
+}
+
+const roleOf = ({ spec, scaling, gossip }: ReadonlyState, hasServed: boolean): WorkerRole => ({
   surveysDemand: scaling.isDecider && scaledTasks(spec) !== null,
   hasMixedSizes: catalogOf(spec)?.isMixed ?? false,
   closedSlots: scaling.isDecider ? (spec.closedSlots?.length ?? 0) : 0,
   smallerSizes: spec.scaling === undefined ? undefined : scaling.smallerSizes,
   lacksSpot: spec.launch.onDemandAfter === null && waitsForSpot(liveMembers(gossip)),
-  unservedLifeMs:
-    phaseTag.hasServed || runsOnlyTasks(spec) || repair?.hasServedBefore ? undefined : unservedLifeMs(spec.policy),
+  unservedLifeMs: runsOnlyTasks(spec) || hasServed ? undefined : unservedLifeMs(spec.policy),
 });
 
 /** True if EC2 refuses launches. Only a cluster without the fallback to On-Demand has to wait then. */

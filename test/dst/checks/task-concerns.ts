@@ -173,6 +173,13 @@ const isHalfCanceled = ({ lease }: Task, { s3, live }: World): boolean =>
 const asPlaced = (task: Task, { checks }: World): Task =>
   checks.onDemand.mayBeRequired(task) ? { ...task, spec: { ...task.spec, onDemandAfter: 0 } } : task;
 
+/** The task has started over beside a service that never started, and the service still fails on a node. */
+function awaitsService({ starts }: Task, { setup, live }: World): Cause[] {
+  const hasStartedOver = starts.some(({ node }) => node.firstServedMs === null && node.endedMs !== null);
+  const isTrue = setup.hasWeb && hasStartedOver && live.some(({ isIll }) => isIll);
+  return causeIf(isTrue, 'it waits for a service', ({ text }) => text.includes('a node whose service has started'));
+}
+
 function* openTasks(situation: Situation): Iterable<Concern> {
   const { world, bounds } = situation;
   const { tasks } = world;
@@ -221,7 +228,7 @@ function* openTasks(situation: Situation): Iterable<Concern> {
   const lasting = { progress: world.checks.leases.starts, boundMs: bounds.taskStartMs };
   for (const task of ready.filter(({ spec }) => !isHeldBack || hasFreeNode(spec, busy, world))) {
     const text = `task ${task.group} does not start`;
-    if (canStart(task, busy)) yield { check: 'Progress', text, ...lasting };
+    if (canStart(task, busy)) yield { check: 'Progress', text, ...lasting, causes: awaitsService(task, world) };
     else if (busy.length === 0) yield { check: 'No silence', text, ...lasting, causes: whyNoRoom(task, situation) };
   }
 }

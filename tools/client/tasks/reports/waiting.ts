@@ -103,10 +103,15 @@ export function explainWait(
   facts: WaitFacts,
 ): WaitReason {
   const task = { ...position, need: spec && plannedNeed(spec), unfit: spec && whyUnfit(spec, facts.spec, room) };
-  const hasUnservedSlot = !runsOnlyTasks(facts.spec) && facts.slots?.some(({ state }) => state !== 'serving') === true;
-  const isHeldBack = task.unfit === null && hasUnservedSlot && awaitsService(lease, unservedLifeMs(facts.spec.policy));
-  return isHeldBack ? AWAITS_SERVICE : whyWaiting(task, facts);
+  const usual = whyWaiting(task, facts);
+  if (task.unfit !== null || runsOnlyTasks(facts.spec) || !awaitsService(lease, unservedLifeMs(facts.spec.policy)))
+    return usual;
+  // A service that only the load balancer checks can fail although its slot counts as serving.
+  const hasUnservedSlot = facts.slots?.some(({ state }) => state !== 'serving') === true;
+  return hasUnservedSlot ? AWAITS_SERVICE : { ...usual, text: `${ONLY_SERVING} ${usual.text}` };
 }
+
+const ONLY_SERVING = 'It has lost so much work that it waits for room on a node whose service has started.';
 
 const AWAITS_SERVICE: WaitReason = {
   kind: 'launch-failed',
