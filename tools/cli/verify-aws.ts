@@ -39,7 +39,7 @@ export function register(program: Command): void {
   const command = program
     .command('verify-aws')
     .description(
-      'Runs short experiments in your own account, and prints which assumptions about AWS hold. It shows cost and duration first and asks for consent. It deletes everything that it creates.',
+      'Runs short experiments in your own account, and prints which assumptions about AWS hold. With --end-to-end, it tests real clusters instead. It shows cost and duration first and asks for consent. It deletes everything that it creates.',
     )
     .option('--end-to-end', 'Instead of the experiments, deploy real clusters, and test jobs, services, and releases.')
     .option('--gpus <models>', 'With --end-to-end, also test a task on one of these GPU models, such as L4,A10G.')
@@ -53,7 +53,7 @@ export function register(program: Command): void {
     .option('--permissions', 'Print the IAM policy that the command needs.')
     .option(
       '--output <file>',
-      `Write the report to this file. With --end-to-end, the default is ${ARCHIVE}.`,
+      `Write the report to this file. With --end-to-end, it is an archive, and ${ARCHIVE} replaces the default.`,
       'aws-behavior.json',
     );
   addSessionOptions(command)

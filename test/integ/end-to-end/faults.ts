@@ -113,11 +113,11 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
     fails: [/^cloudwatch: CloudWatch accepts/],
     evidence: /widgets\/\d+/,
   },
-  'the function that deletes a cluster may not end its nodes': {
+  'the function that deletes a cluster may not empty its bucket': {
     only: 'cloudwatch',
-    plant: (aws) => deny(aws, 'Lifecycle', 'ec2:TerminateInstances'),
+    plant: (aws) => deny(aws, 'Lifecycle', 's3:DeleteObject*'),
     fails: [/^deletion: The deletion of the web cluster/],
-    evidence: /"action": "ec2:TerminateInstances"/,
+    evidence: /s3:DeleteObject/,
   },
   'the timer may not list instances': {
     only: 'job',

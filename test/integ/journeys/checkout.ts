@@ -106,7 +106,7 @@ await journey(async (user) => {
   check(user.shell('npx cdk synth').includes('Custom::SynktiSlots'), 'synth works without a build');
   const [, emulator = ''] = documented('npm ci && npm run build');
   await user.during(emulator.replace(' --keep', ''), async () => {
-    const commands = documented('aws s3 mb');
+    const commands = documented('aws --endpoint-url');
     for (const command of commands.slice(0, -1)) user.shell(command);
     if (process.argv[2] === 'broken') await breakDeployments(user);
     else deployExample(user, commands.at(-1) ?? '');

@@ -13,7 +13,7 @@ await journey(async (user) => {
     const before = stacks();
     const asked = user.shell('synkti verify-aws --end-to-end', { codes: [2] });
     check(
-      /Cost: +about \$0\.\d\d, and at most[\s\S]*bootstrap[\s\S]*--yes/.test(asked),
+      /Cost: +about \$0\.\d\d, including[\s\S]*bootstrap[\s\S]*--yes/.test(asked),
       'it shows its plan, and asks',
       asked,
     );

@@ -21,8 +21,16 @@ describe('the safe fields', () => {
   it('of a log line include a message only where it comes from AWS', () => {
     const line = (code: string) =>
       plain(safeLogLine(JSON.stringify({ level: 'warn', code, message: 'a b', why: 'c', output: 'd', error: 'e f' })));
-    expect(line('provisioning-failed')).toEqual({ level: 'warn', code: 'provisioning-failed', message: 'a b' });
-    expect(line('workload-not-healthy')).toEqual({ level: 'warn', code: 'workload-not-healthy' });
+    const hidden = { level: 'warn', message: '[withheld]', why: '[withheld]', error: '[withheld]' };
+    expect(line('provisioning-failed')).toEqual({ ...hidden, code: 'provisioning-failed', message: 'a b' });
+    expect(line('workload-not-healthy')).toEqual({ ...hidden, code: 'workload-not-healthy' });
+  });
+
+  it('of an explanation are the known phrases of its first line', () => {
+    const reason = 'The workload hunter2 exited 4 times in a row: the process exited with code 3.\nstatus 500 hunter2';
+    expect(safeFields({ reason, log: [reason] })).toEqual({
+      reason: '[withheld] ... exited 4 times in a row ... exited with code 3',
+    });
   });
 
   it.each(['Traceback', '{"level":"info","message":"Hello, world"}', '{"code":"serving"}', '[1]'])(

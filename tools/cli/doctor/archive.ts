@@ -1,7 +1,9 @@
 /** `synkti doctor --archive`: writes the evidence about a cluster to one file, and lists what that holds. */
+import { readFileSync, statSync } from 'node:fs';
 import { VERSION } from '../../../aws/version.js';
 import { columns, countText, wrap } from '../../../core/text/format.js';
 import { UserError } from '../../../core/text/user-error.js';
+import { MIB } from '../../../core/units.js';
 import { findStack, stackResources } from '../../client/account/stacks.js';
 import { zipArchive } from '../../client/archive/archive.js';
 import { collectEvidence, type Evidence } from '../../client/archive/evidence.js';
@@ -35,7 +37,7 @@ const CONTENTS: Readonly<Record<string, string>> = {
 };
 
 export async function archiveCluster(flags: ArchiveFlags): Promise<void> {
-  requireWritable(flags.archive, '--archive');
+  requireArchivePath(flags.archive);
   await withSession(flags, async (session) => {
     const cluster = await findName(session, flags);
     writeError(`Collecting the evidence about the cluster "${cluster}". This can take a few minutes.\n`);
@@ -46,6 +48,18 @@ export async function archiveCluster(flags: ArchiveFlags): Promise<void> {
     const result = { cluster, archive: flags.archive, files: Object.keys(files), missing: evidence.missing };
     printResult(session, result, () => listText(flags.archive, result.files, evidence.missing));
   });
+}
+
+const MAX_ARCHIVE_BYTES = 100 * MIB;
+
+/** Only an earlier archive is replaced. @throws UserError */
+function requireArchivePath(path: string): void {
+  if (path.startsWith('--')) throw new UserError('--archive needs the name of a file, as in --archive report.zip.');
+  requireWritable(path, '--archive');
+  const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+  if (size > MAX_ARCHIVE_BYTES || (size > 0 && !readFileSync(path).includes('denied-calls.json'))) {
+    throw new UserError(`${path} exists, and is not an archive of Synkti. Choose another name for --archive.`);
+  }
 }
 
 /** A cluster whose creation has failed may have no spec. Its stack is enough then. @throws UserError */
@@ -65,10 +79,15 @@ async function findName(session: CommandSession, flags: ArchiveFlags): Promise<s
   if ((await findStack(cloudformation, flags.stack)) === null) {
     throw new UserError(`There is no stack ${flags.stack} in ${session.region}. Check --stack and --region.`);
   }
-  if (named !== null) return named;
   const names = (await stackResources(cloudformation, flags.stack)).flatMap(
     ({ PhysicalResourceId = '' }) => /^\/synkti\/([^/]+)\/spec$/.exec(PhysicalResourceId)?.[1] ?? [],
   );
+  if (named !== null && (names.length === 0 || names.includes(named))) return named;
+  if (named !== null) {
+    throw new UserError(
+      `The stack ${flags.stack} has the cluster ${names.join(' and ')}, not ${named}. Check --stack and --cluster.`,
+    );
+  }
   if (names[0] !== undefined && names.length === 1) return names[0];
   throw new UserError(`Cannot tell which cluster the stack ${flags.stack} has. Add --cluster with its name.`);
 }

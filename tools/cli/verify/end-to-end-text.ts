@@ -36,11 +36,11 @@ export function planText(plan: TestPlan, others: readonly string[], width: numbe
     ...row('Duration', `about ${plan.minutes} minutes`),
     ...row(
       'Cost',
-      `about ${dollars(plan.usd)}, and at most ${dollars(plan.highestUsd)} if the most nodes that the clusters allow run On-Demand until the timer ends them`,
+      `about ${dollars(plan.usd)}, including the fee of AWS FIS for each interruption. It is at most ${dollars(plan.highestUsd)}, if all nodes are On-Demand and run until the timer ends them.`,
     ),
     ...row(
       'Creates',
-      `stacks named ${prefixOf(plan.run)}*, with VPCs, IAM roles, buckets, functions, and nodes. They open no port to the Internet, and no other cluster is changed.`,
+      `stacks named ${prefixOf(plan.run)}*, with VPCs, IAM roles, buckets, functions, an internal load balancer, and up to four nodes at a time. They open no port to the Internet, and no other cluster is changed.`,
     ),
     ...row(
       'Timer',

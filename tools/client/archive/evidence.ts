@@ -25,7 +25,7 @@ import type { Session } from '../account/session.js';
 import { findStack, listStacks, stackEvents, stackResources } from '../account/stacks.js';
 import { journalLine, readJournal } from '../change/journal.js';
 import { runOnNode, shellCommand } from '../change/run-command.js';
-import { openCluster } from '../cluster/open.js';
+import { NoSuchCluster, openCluster } from '../cluster/open.js';
 import { withWaitingTasks } from '../status/waiting-tasks.js';
 import { opsNode } from '../view/read.js';
 import type { ArchiveFiles } from './archive.js';
@@ -69,7 +69,8 @@ class Collector {
     } catch (error) {
       const denied = deniedAction(error)?.action;
       const { message } = this.session.explain(error);
-      const why = denied === undefined ? classify(error).code : `The permission ${denied} is missing`;
+      const code = error instanceof NoSuchCluster ? 'The cluster does not exist' : classify(error).code;
+      const why = denied === undefined ? code : `The permission ${denied} is missing`;
       this.denials.push(...denialsIn(message));
       this.missing.push({ path, why: this.subject.isOfTest === true ? message : why });
       return null;

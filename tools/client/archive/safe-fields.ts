@@ -32,6 +32,24 @@ const SENTENCES: readonly (readonly [code: RegExp, fields: ReadonlySet<string>])
   [/^invariant-broken$/, words('statement')],
 ];
 
+/** These fields explain a failure, but can quote a user. Only the phrases below are taken from their first line. */
+const EXPLANATIONS = words('why reason problem message error text check description ResourceStatusReason');
+
+/** Each phrase has only fixed words and small numbers. */
+const PHRASES = new RegExp(
+  [
+    '[Tt]he setup|exited with (code )?\\d{1,3}|exited \\d{1,3} times in a row|SIG(KILL|TERM|SEGV|ABRT|BUS|ILL)|out of memory',
+    'status \\d{3}|E(CONNREFUSED|CONNRESET|TIMEDOUT|NOTFOUND|NOENT|NOSPC|ACCES)|timed out|not found',
+    'has not become healthy|has not registered|ended during the boot|This node cannot boot|The agent (cannot start|failed)',
+    'Target\\.(ResponseCodeMismatch|Timeout|FailedHealthChecks|NotInUse)|machine\\.bootCommands|failover\\.bootTimeout',
+    'AlreadyExists|already exists|AccessDenied|LimitExceeded|InvalidRequest|NotFound|NotStabilized|Throttling|[Cc]ancelled',
+  ].join('|'),
+  'g',
+);
+
+const withheld = (text: string): string =>
+  ['[withheld]', ...new Set(text.split('\n')[0]?.match(PHRASES))].join(' ... ');
+
 /** Returns the listed parts of a JSON value. @param sentences the fields that may hold any text */
 export function safeFields(value: unknown, sentences: ReadonlySet<string> = new Set()): unknown {
   if (typeof value === 'string') return NAME.test(value) ? value : undefined;
@@ -40,7 +58,9 @@ export function safeFields(value: unknown, sentences: ReadonlySet<string> = new 
   const entries = Object.entries(value).flatMap(([key, one]) => {
     const isScalar = one === null || typeof one === 'number' || typeof one === 'boolean';
     if (isScalar || (sentences.has(key) && typeof one === 'string')) return [[key, one]];
-    return NAMES.has(key) ? [[key, safeFields(one, sentences)]] : [];
+    const safe = NAMES.has(key) ? safeFields(one, sentences) : undefined;
+    if (safe !== undefined) return [[key, safe]];
+    return EXPLANATIONS.has(key) && typeof one === 'string' ? [[key, withheld(one)]] : [];
   });
   return Object.fromEntries(entries);
 }

@@ -23,6 +23,8 @@ import { STEPS, type Step } from './steps.js';
 /** With nodes of two vCPUs, a node and its replacement fit a new account's quota of five. */
 export const JOB_VCPUS = 4;
 export const SERVICE_NODES = 2;
+/** With a lower limit on vCPUs, `up` would refuse some models. The plan then lowers it to one node. */
+const LARGEST_GPU_NODE = '192';
 /** The Free plan allows these types, and others that are too small for a node. */
 const FREE_TYPES = ['m7i-flex.large', 'c7i-flex.large'];
 
@@ -64,7 +66,8 @@ export async function planTest(session: Session, { run, release, steps, gpus }: 
   const { after: usual, bootstrap } = await upPlan('job', { maxVcpus: String(JOB_VCPUS) });
   const freeTypes = (await isOnFreePlan(session)) === true ? FREE_TYPES : null;
   const job = { ...usual, types: freeTypes ?? usual.types };
-  const gpu = gpus === undefined ? null : smallestFor((await upPlan('gpu', { gpus })).after);
+  const gpu =
+    gpus === undefined ? null : smallestFor((await upPlan('gpu', { gpus, maxVcpus: LARGEST_GPU_NODE })).after);
   const lock = await lockOfAccount(session, job.types);
   const noGpu = gpu && (lock ?? (freeTypes ? 'the Free plan allows no GPU' : await lackOfRoom(session, gpu.types, 1)));
   const noInterruption = (await lackOfRoom(session, job.types, 1, ['spot'])) ?? (await lackOfFis(session));
