@@ -87,7 +87,8 @@ async function operate(user: User): Promise<void> {
 
   const listed = user.shell('synkti doctor --archive report.zip --cluster web');
   check(
-    /spec\.json[\s\S]*stack-events[\s\S]*agents\/[\s\S]*Nothing\s+was\s+sent/.test(listed),
+    // CloudFormation does not list the rehearsal's own stack.
+    /spec\.json[\s\S]*agents\/[\s\S]*Missing: stack-events[\s\S]*Nothing\s+was\s+sent/.test(listed),
     'doctor lists what it archives',
     listed,
   );

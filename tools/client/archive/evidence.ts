@@ -128,7 +128,7 @@ async function addStack(collector: Collector, uid: string): Promise<void> {
       subject.stack === undefined
         ? (await listStacks(cloudformation)).find(({ StackId }) => StackId?.includes(`/${uid}-`))
         : await findStack(cloudformation, subject.stack);
-    if (found?.StackId === undefined) throw Object.assign(new Error('There is no stack.'), { name: 'NoStack' });
+    if (found?.StackId === undefined) throw Object.assign(new Error('There is no stack.'), { name: 'StackNotFound' });
     return found.StackId;
   });
   if (id === null) return;
