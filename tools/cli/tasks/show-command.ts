@@ -2,6 +2,7 @@ import { specOf } from '../../../aws/tasks/end.js';
 import { ExactJson } from '../../../aws/tasks/exact-json.js';
 import { withKeptSave } from '../../../aws/tasks/kept.js';
 import type { TaskView } from '../../../aws/tasks/view.js';
+import { PAUSE_EFFECT } from '../../../core/tasks/queue/reports/pauses.js';
 import { readNextStep } from '../../client/tasks/continue/newer-notes.js';
 import { sampleKept } from '../../client/tasks/download/kept-files.js';
 import { leftBehindBy } from '../../client/tasks/download/left-behind.js';
@@ -112,7 +113,8 @@ export async function show(place: Records, ids: readonly string[], flags: Flags)
       showText(task, spec, cost, nowMs, session.colors, store.bucket, noticeWarning, {
         ...options,
         notes: [
-          ...new Set([...notes, ...changes]),
+          // The note on a pause already has the warning.
+          ...new Set([...notes, ...(notes.some((note) => note.includes(PAUSE_EFFECT)) ? versions.changes : changes)]),
           ...(resultProblem === undefined ? [] : [`The task has no result: ${resultProblem}.`]),
           ...missingModuleAdvice(task, spec),
         ],

@@ -21,7 +21,7 @@ const CAUSES = {
   repeats:
     'The program probably resumes one step too early. Check whether it saves the last finished step or the next one.',
   everyStep:
-    'The checkpoint probably lacks state that every step uses: a random generator, which may be inside a library, or a running value such as the state of the optimizer.',
+    'The checkpoint probably lacks state that every step uses: a random generator, which may be inside a library, or a running value such as the state of the optimizer. The program may also skip a first phase, such as a warm-up, when it resumes.',
   someSteps:
     'The checkpoint probably lacks state that matters only at some steps: the best score so far, or a schedule such as that of the learning rate.',
   stopsLate:
