@@ -183,11 +183,11 @@ async function withoutAgent(test: TestRun, nodes: readonly OpsNode[]): Promise<s
   const startMs = Date.now();
   await interrupt(test, webCluster(test), victim.instanceId);
   const { node, by } = await onlyReplacement(test, victim);
-  test.measure('A function launches after a notice', node.launchTimeMs - startMs, '30 s, plus the start of the drill');
   expect(
     by === 'interruption',
-    `The launcher of ${node.instanceId} was "${by}", and not the function that handles notices.`,
+    `The launcher of ${node.instanceId} was "${by}", and not the function that handles notices. See web/rules.jsonl and web/functions/.`,
   );
+  test.measure('A function launches after a notice', node.launchTimeMs - startMs, '30 s, plus the start of the drill');
   return `It has launched ${node.instanceId}.`;
 }
 
