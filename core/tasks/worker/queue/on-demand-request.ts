@@ -3,6 +3,7 @@ import { uniformProgress } from '../../../deadline/rules.js';
 import type { OnDemandWish } from '../../../spec/on-demand.js';
 import { showSpan } from '../../../text/format.js';
 import { after } from '../../../time.js';
+import { MINUTE_MS } from '../../../units.js';
 import { committedWorkMs } from '../../queue/leases.js';
 import { requiresOnDemand } from '../../queue/nodes/on-demand.js';
 import { type TaskSpec, taskKey } from '../../queue/task.js';
@@ -17,7 +18,9 @@ import { claimStatus, findSpec, observedLease } from './observed.js';
 import { isWatcher } from './ranking.js';
 
 /** How many specs of waiting tasks one check may read to find out whether they have deadlines. */
-const MAX_READS_PER_CHECK = 16;
+const READS_PER_CHECK = { moving: 4, stalled: 16 } as const;
+/** A queue that moves faster than this starts its tasks before a new node could, so a fast search would only cost requests. */
+const STALLED_MS = 3 * MINUTE_MS;
 /** After these causes of a drain, the slot gets no further node for this node's tasks. */
 const WITHOUT_SUCCESSOR: readonly string[] = ['scale-in', 'surplus', 'superseded'];
 
@@ -114,6 +117,9 @@ function waitingDeadlineTasks(state: WorkerState): TaskSpec[] {
   if (queue.entries.length === 0 || !isWatcher(state)) return [];
   const free = freeResources(state);
   const tasks: TaskSpec[] = [];
+  const isStalled =
+    state.role.lacksSpot === true || queue.entries.some(({ submittedMs }) => state.wallMs - submittedMs > STALLED_MS);
+  const maxReads = isStalled ? READS_PER_CHECK.stalled : READS_PER_CHECK.moving;
   let reads = 0;
   for (const entry of queue.entries) {
     const key = taskKey(entry);
@@ -123,7 +129,7 @@ function waitingDeadlineTasks(state: WorkerState): TaskSpec[] {
     if (observed === undefined) {
       // With a free slot, the node may be about to claim the task, which reads its spec anyway.
       if (free.slots > 0 && !isPassedOver(state, key)) continue;
-      if (++reads > MAX_READS_PER_CHECK) break;
+      if (++reads > maxReads) break;
       readSpec(state, entry);
       continue;
     }
@@ -132,7 +138,7 @@ function waitingDeadlineTasks(state: WorkerState): TaskSpec[] {
     if (spec === null || spec.deadline === null || fits(spec, free)) continue;
     // Polls can be further apart than a lease lasts, so a lease that looks expired may have been renewed.
     if (status === 'needs-read') {
-      if (++reads <= MAX_READS_PER_CHECK) readLease(state, entry);
+      if (++reads <= maxReads) readLease(state, entry);
     } else if (!state.peers.some(({ id }) => id === observedLease(queue, key)?.holder)) tasks.push(spec);
   }
   return tasks;
