@@ -190,6 +190,8 @@ describe('a rehearsal with a stack', () => {
       .filter((one) => one !== 'WebNodeRole RequestNode')
       // Only an update asks whether the stack rolls back, as in broken-update.long.test.ts.
       .filter((one) => one !== 'WebFallbackLifecycleRole ReadStackStatus')
+      // Only a deployment whose nodes cannot start reads their consoles, as in journeys/checkout.ts.
+      .filter((one) => one !== 'WebFallbackLifecycleRole ReadConsoles')
       // The reconciler asks ECR only for its images, as in test/aws/registry.test.ts. This cluster has none.
       .filter((one) => one !== 'WebFallbackReconcilerRole FindImages')
       // The reconciler publishes events about tasks, empty slots, and required actions. This rehearsal has none of them.

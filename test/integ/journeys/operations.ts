@@ -96,8 +96,9 @@ async function operate(user: User): Promise<void> {
     .map(({ bytes }) => String(bytes))
     .join('\n');
   check(
-    /"crash-loop"/.test(archived) && /"workload-exited".*exited with code 1/.test(archived),
+    /"crash-loop"/.test(archived) && /exited with code 1.*"workload-exited"/.test(archived),
     'the archive shows the crash loop',
+    archived,
   );
   const leaked = [password, 'table orders', 'server.mjs', 'a-private-value', '123456789012'].filter((one) =>
     archived.includes(one),
