@@ -96,7 +96,7 @@ async function operate(user: User): Promise<void> {
     .map(({ bytes }) => String(bytes))
     .join('\n');
   check(
-    /"crash-loop"/.test(archived) && /exited with code 1.*"workload-exited"/.test(archived),
+    /"kind": "unhealthy"/.test(archived) && /exited with code 1.*"workload-exited"/.test(archived),
     'the archive shows the crash loop',
     archived,
   );
