@@ -52,7 +52,14 @@ export default defineConfig({
         enforce: 'pre',
         resolveId: (id, _, { ssr }) => (ssr && /^vue(\/|$)/.test(id) ? { id, external: true } : null),
       },
-      llms({ sidebar: manual, ignoreFiles: CONTRIBUTORS_PAGES, injectLLMHint: false }),
+      llms({
+        sidebar: manual,
+        injectLLMHint: false,
+        // The plugin moves the copy of a folder's index out of that folder, which breaks all of its links.
+        ignoreFiles: ['docs/**/README.md'],
+        // These pages still get their Markdown copies, because the manual links to them.
+        ignoreFilesPerOutput: { llmsTxt: CONTRIBUTORS_PAGES, llmsFullTxt: CONTRIBUTORS_PAGES },
+      }),
     ],
   },
   buildEnd: ({ outDir, site }) => checkAnchors(outDir, site.base),
