@@ -182,7 +182,7 @@ function continueLocalRun(user: User): void {
   flow.shell('task', 'mkdir plots');
   const log = flow.submit('--id stale --wait');
   check(
-    /tell Snakemake what is outdated: \.snakemake\/\n.*no files to send.*: plots\//.test(log),
+    /tell Snakemake what is outdated:\s\.snakemake\/\n.*no files to send.*:\splots\//.test(log),
     'submit names the records and the empty folder',
     log,
   );
