@@ -102,7 +102,10 @@ describe.skipIf(!canMount)('a disk of 40 MiB', () => {
     const script = 'test -e $DIARY || { touch $DIARY; cat /dev/zero > result; }';
     await cluster.submit({ command: ['sh', '-c', script], retries: 1 });
     cluster.start(disk, { jobs });
-    await expect.poll(cluster.lease).toMatchObject({ state: 'done', attempts: [{ end: 'failed' }, { end: 'done' }] });
+    await expect.poll(cluster.lease).toMatchObject({ state: 'done' });
+    // A start before the old files are deleted is lost, which uses no retry.
+    const ends = (await cluster.lease())?.attempts.map(({ end }) => end);
+    expect(ends?.filter((end) => end !== 'lost')).toEqual(['failed', 'done']);
   });
 
   it.each([
