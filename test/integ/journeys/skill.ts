@@ -5,6 +5,8 @@ import { check, journey } from './shell.js';
 
 await journey(async (user) => {
   user.install();
+  // The local cluster lives in the home folder, where the developer may have one too.
+  user.environment.HOME = user.folder;
   const examples = /^Sample projects: (.*)/m.exec(user.shell('synkti help'))?.[1] ?? '';
   const skill = readFileSync(resolve(user.folder, examples, 'skills/synkti/SKILL.md'), 'utf8');
   check(/^---\nname: synkti\ndescription: .{1,1024}\n/.test(skill), 'the skill has the front matter of its format');
