@@ -99,13 +99,14 @@ describe.skipIf(!canMount)('a disk of 40 MiB', () => {
   });
 
   it('that a task has filled leaves it its retries', async () => {
-    const script = 'test -e $DIARY || { touch $DIARY; cat /dev/zero > result; }';
+    const script = 'test -e $DIARY && echo retry >> $DIARY || { echo fill > $DIARY; cat /dev/zero > result; }';
     await cluster.submit({ command: ['sh', '-c', script], retries: 1 });
     cluster.start(disk, { jobs });
     await expect.poll(cluster.lease).toMatchObject({ state: 'done' });
     // A start before the old files are deleted is lost, which uses no retry.
     const ends = (await cluster.lease())?.attempts.map(({ end }) => end);
     expect(ends?.filter((end) => end !== 'lost')).toEqual(['failed', 'done']);
+    expect(cluster.diary()).toEqual(['fill', 'retry']);
   });
 
   it.each([
