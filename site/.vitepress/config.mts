@@ -1,6 +1,7 @@
 /** Makes the website from the repository's Markdown files, which are written for GitHub. */
 import { defineConfig } from 'vitepress';
 import llms from 'vitepress-plugin-llms';
+import { writeCopies } from './copies.mjs';
 import { checkAnchors, githubSlug, ROOT, rewriteLinks } from './links.mjs';
 import { sidebarOf } from './sidebar.mjs';
 
@@ -55,12 +56,16 @@ export default defineConfig({
       llms({
         sidebar: manual,
         injectLLMHint: false,
-        // The plugin moves the copy of a folder's index out of that folder, which breaks all of its links.
-        ignoreFiles: ['docs/**/README.md'],
-        // These pages still get their Markdown copies, because the manual links to them.
-        ignoreFilesPerOutput: { llmsTxt: CONTRIBUTORS_PAGES, llmsFullTxt: CONTRIBUTORS_PAGES },
+        details:
+          'Start with [the README](README.md), which explains how to install Synkti, and what has not been tested.',
+        // copies.mts writes these.
+        generateLLMFriendlyDocsForEachPage: false,
+        ignoreFiles: ['docs/**/README.md', ...CONTRIBUTORS_PAGES],
       }),
     ],
   },
-  buildEnd: ({ outDir, site }) => checkAnchors(outDir, site.base),
+  buildEnd: ({ outDir, site }) => {
+    checkAnchors(outDir, site.base);
+    writeCopies(outDir);
+  },
 });

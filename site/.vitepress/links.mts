@@ -6,7 +6,7 @@ import type { MarkdownRenderer } from 'vitepress';
 export const ROOT = resolve(import.meta.dirname, '../..');
 const { GITHUB_SERVER_URL, GITHUB_REPOSITORY, GITHUB_SHA } = process.env;
 /** Only the workflow knows the repository's address. */
-const SOURCE_URL = GITHUB_REPOSITORY && `${GITHUB_SERVER_URL}/${GITHUB_REPOSITORY}/tree/${GITHUB_SHA}`;
+export const SOURCE_URL = GITHUB_REPOSITORY && `${GITHUB_SERVER_URL}/${GITHUB_REPOSITORY}/tree/${GITHUB_SHA}`;
 
 export const isPage = (path: string): boolean => /^(docs\/.*|(?!API)\w+)\.md$/.test(path);
 
