@@ -1,6 +1,6 @@
 """Fine-tunes a Hugging Face model to classify text, and resumes after an interruption. See docs/fine-tuning.md.
 
-    synkti run --local --checkpoint . --output model train.py
+    synkti run --local --output model train.py
 """
 
 import argparse
