@@ -6,6 +6,9 @@ import { DescribeSecretCommand, SecretsManagerClient } from '@aws-sdk/client-sec
 import { type ClientConfig, clientOptions } from '../../../aws/client.js';
 import type { AwsEmulator, Standing } from '../../emulator/index.js';
 
+/** A user creates this bucket to run `cdk deploy` against a kept rehearsal. It belongs to no stack of the app. */
+const CDK_ASSETS = /^cdk-\w+-assets-\d{12}-/;
+
 /**
  * Returns names such as `queue web-events`.
  *
@@ -42,7 +45,7 @@ export async function remainingResources(
       ...cloud.bus.rules().map(({ Name }) => `rule ${Name}`),
       ...cloud.iam.roles().map(({ name }) => `role ${name}`),
       ...(templates.LaunchTemplates ?? []).map(({ LaunchTemplateName }) => `launch template ${LaunchTemplateName}`),
-      ...(buckets.Buckets ?? []).map(({ Name }) => `bucket ${Name}`),
+      ...(buckets.Buckets ?? []).flatMap(({ Name = '' }) => (CDK_ASSETS.test(Name) ? [] : `bucket ${Name}`)),
     ].sort();
     for (const { type, physicalId: id } of standing) {
       if (type === 'AWS::SSM::Parameter' && cloud.parameter(id) !== null) listed.push(`parameter ${id}`);
