@@ -4,6 +4,7 @@ import { leftBehindBy } from '../../client/tasks/download/left-behind.js';
 import { type Difference, isPrinted } from '../same-result/compare.js';
 import { exclusionsOf, isNoResult, namesOf } from '../same-result/differences.js';
 import type { Compared } from '../same-result/facts.js';
+import { LAST_LINE } from '../same-result/results.js';
 import { executionsOf, isEmpty } from '../tasks/own/executions.js';
 import type { OwnTask } from '../tasks/own/facts.js';
 import { PICKLE } from './divergence.js';
@@ -49,8 +50,11 @@ export const mayBeEqual = ({ path, expected, actual }: Difference): boolean =>
 
 const SAVE_NAME = /checkpoint|ckpt|state|last|resume/i;
 
-/** @param compared a run with a fault whose results differ */
-export function fixForDifferences(compared: Compared): Fix {
+/**
+ * @param compared a run with a fault whose results differ
+ * @param hasStraySteps true if the resumed program has computed other values than the plain run
+ */
+export function fixForDifferences(compared: Compared, hasStraySteps: boolean): Fix {
   const { task, end, different, equal } = compared;
   if (lostFiles(task).length > 0) return keepAllFiles(lostFiles(task), task.checkpoint?.folder);
   if (end !== null) return { text: whatBroke(task) };
@@ -63,7 +67,12 @@ export function fixForDifferences(compared: Compared): Fix {
   }
   const text = whatToCheck(compared);
   // Leaving out everything would prove nothing.
-  return equal > 0 && different.every(isNoResult) ? orExclude(text, different) : { text };
+  if (equal === 0 || !different.every(isNoResult)) return { text };
+  // A restart rightly changes a count of the finished work, but a computed number is most likely a result.
+  const isComputed = hasStraySteps || different.some((one) => one.path === LAST_LINE && one.hasChangedFraction);
+  return isComputed
+    ? { text: `${text} If the numbers that differ are no results, don't print them.` }
+    : orExclude(text, different);
 }
 
 function whatToCheck({ task, different }: Compared): string {
@@ -75,7 +84,7 @@ function whatToCheck({ task, different }: Compared): string {
   const [longer, shorter] = [files.filter((one) => growth(one) > 0), files.filter((one) => growth(one) < 0)];
   const texts = [
     longer.length > 0 &&
-      `There are more lines in ${namesOf(longer)}. Check that the program repeats neither a header nor the lines that follow its last save.`,
+      `There are more lines in ${namesOf(longer)}. Check that the program resumes after its last finished step, and repeats neither a header nor the lines that follow its last save.`,
     shorter.length > 0 && `There are fewer lines in ${namesOf(shorter)}. ${LOSES_LINES}`,
     (files.length === 0 || files.length > longer.length + shorter.length) && CHECK_STATE,
   ];

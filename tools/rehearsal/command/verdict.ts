@@ -20,6 +20,7 @@ import {
 } from '../same-result/facts.js';
 import { withoutNumbers } from '../same-result/fields.js';
 import { type Fault, lengthOf } from '../same-result/moments.js';
+import { LOG } from '../same-result/results.js';
 import { exclusionOf } from '../same-result/settings.js';
 import { findStartOver, type StartOver } from '../same-result/starting-over.js';
 import { courseOf, RECORD } from '../same-result/trace.js';
@@ -39,6 +40,7 @@ import {
   RESUME_ARGUMENTS,
 } from './fixes.js';
 import { doubtfulState } from './saved-state.js';
+import { findStraySteps, type StraySteps } from './stray-steps.js';
 
 export interface Verdict {
   /** `unproven` means that no file differs, but that too little was tested or compared, or that a doubt remains. */
@@ -93,6 +95,7 @@ export function verdictOf(evidence: Evidence): Verdict {
     return `${moments === '' ? '' : `Interrupted${moments} of the run. `}${comparisons[fault].map(runText).join()}`;
   });
   const startOver = findStartOver(evidence.runs);
+  const stray = evidence.isExcluded(LOG) ? null : findStraySteps(evidence.runs);
   const rows: Verdict['rows'] = [
     ['Plain run', lengthMs == null ? '' : `Done after ${seconds(lengthMs)}.`],
     [RUN_TEXT.notice.name, notice ?? ''],
@@ -102,11 +105,12 @@ export function verdictOf(evidence: Evidence): Verdict {
   return {
     ...(judgeUndisturbed(evidence) ??
       judgeOutsideFiles(evidence) ??
-      judgeDifferences(evidence, startOver) ??
+      judgeDifferences(evidence, startOver, stray) ??
       (startOver?.isClear ? judgeStartOver(startOver) : null) ??
       judgeLosses(faulted) ??
       judgeProof(evidence, faulted) ??
       (startOver && judgeStartOver(startOver)) ??
+      (stray && judgeStraySteps(stray, faulted)) ??
       judgeRoundedTimes(faulted) ??
       judgeState(evidence) ??
       pass(evidence, faulted)),
@@ -176,7 +180,7 @@ function judgeOutsideFiles({ outsideFiles, isExcluded }: Evidence): Judgment | n
   });
 }
 
-function judgeDifferences(evidence: Evidence, startOver: StartOver | null): Judgment | null {
+function judgeDifferences(evidence: Evidence, startOver: StartOver | null, stray: StraySteps | null): Judgment | null {
   const fault = FAULTS.find((one) => evidence.comparisons[one].some(hasDifference));
   const compared = fault && evidence.comparisons[fault][0];
   if (fault === undefined || compared === undefined) return null;
@@ -189,7 +193,10 @@ function judgeDifferences(evidence: Evidence, startOver: StartOver | null): Judg
   const first = firstDifferenceText(compared);
   if (startOver?.isClear && lostFiles(task).length === 0)
     return failed(headline, after(`${first} The program starts over.`, judgeStartOver(startOver).fix));
-  const fix = after(`${first} ${divergenceOf(evidence, fault, compared)}`.trim(), fixForDifferences(compared));
+  const fix = after(
+    `${first} ${divergenceOf(evidence, fault, compared)}`.trim(),
+    fixForDifferences(compared, stray !== null),
+  );
   // Beside its files, a program may print its result, or only a count of what it has skipped.
   const isDoubt = end === null && sameFiles > 0 && different.every((one) => isPrinted(one) || mayBeEqual(one));
   return isDoubt ? unproven(headline, fix) : failed(headline, fix);
@@ -268,6 +275,17 @@ function judgeProof(evidence: Evidence, faulted: readonly Compared[]): Judgment 
   return unproven('the program left nothing to compare.', {
     text: 'Let it print its final result, or write it to a file that --output and --exclude leave in.',
   });
+}
+
+function judgeStraySteps({ fault, evidence }: StraySteps, faulted: readonly Compared[]): Judgment {
+  const text = `${evidence} ${CHECK_STATE} If those values only describe the current execution, as a running average does,`;
+  return unproven(
+    `the results match, but the program's steps differ after a ${fault}.`,
+    // Without a file, the printed lines are all that a rehearsal can compare.
+    faulted.every(({ sameFiles }) => sameFiles > 0)
+      ? { text: `${text} leave the printed lines out:`, flags: { exclude: [LOG] } }
+      : { text: `${text} let the program write its result to a file, and rehearse again.` },
+  );
 }
 
 /** A result such as a simulated time can be as long as the run by chance. */

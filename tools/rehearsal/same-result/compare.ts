@@ -7,6 +7,7 @@ import { withoutNumbers } from './fields.js';
 import { type MeasuredTimes, measuredTimesOf } from './measured-times.js';
 import { type Files, LAST_LINE, LOG, type Results, type Stored } from './results.js';
 import { compareFields, type PerRun } from './stable-fields.js';
+import { RECORD } from './trace.js';
 
 export interface Difference {
   readonly path: string;
@@ -17,6 +18,8 @@ export interface Difference {
   readonly field?: string;
   /** For such a file, what `--exclude` calls the fields that differ. */
   readonly changed?: readonly string[];
+  /** True if one of those is a computed number with a fraction. */
+  readonly hasChangedFraction?: true;
   /** For such a file, the fields that could not be compared. */
   readonly unknown?: readonly string[];
   /** True if such a file has times that differ between the plain runs. */
@@ -160,9 +163,13 @@ function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
       const before = atFault?.get(path)?.text ?? null;
       // If no field is left out, each byte counts. For a field without a name, the whole line then says more.
       const isWhole = was === wasAgain && roundedTimes.length + fields.excluded.length === 0;
-      if (isWhole && changed.every((selector) => /^line \d+$/.test(selector)))
-        different.push({ ...difference, changed });
-      else if (field !== null) different.push({ ...difference, field, changed });
+      const inFields = {
+        ...difference,
+        changed,
+        ...(fields.hasChangedFraction && { hasChangedFraction: true as const }),
+      };
+      if (isWhole && changed.every((selector) => /^line \d+$/.test(selector))) different.push(inFields);
+      else if (field !== null) different.push({ ...inFields, field });
       else if (unknown.length > 0 || !hasNumber)
         notComparable.push({ ...difference, unknown, ...(varyingTimes.length > 0 && { hasTimes: true }) });
       else if (before !== null && compareFields([before, was, wasAgain], rules).difference === null) early.push(path);
@@ -174,7 +181,9 @@ function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
           notComparable.push({ ...difference, unknown: roundedTimes, rounded: fields.roundedSelectors });
       }
     } else if (expected?.sha256 !== again?.sha256) notComparable.push(difference);
-    else if (expected === null && changingNames.has(withoutNumbers(path))) notComparable.push(difference);
+    // An experiment tracker starts a new record in each execution.
+    else if (expected === null && (changingNames.has(withoutNumbers(path)) || RECORD.test(path)))
+      notComparable.push(difference);
     else if (expected === null || !isEqual) different.push(difference);
     else if (atFault?.get(path)?.sha256 === expected.sha256) early.push(path);
     else same.push([path, expected]);

@@ -39,6 +39,10 @@ export const hintsAtTime = (surroundings: string): boolean =>
   namesTime(surroundings) ||
   wordsOf(surroundings).some((word) => /^(wall|(wall)?clock|dur|[dp]?t|s|mins)$/i.test(word));
 
+/** Counts often start again with each execution, and times never repeat. Other numbers with a fraction are usually results. */
+export const isComputedFraction = ({ name, value, isTime }: Field): boolean =>
+  /^[-+]?\d+\.\d+(e[-+]?\d+)?\.?$/i.test(value) && !isTime && !hintsAtTime(name);
+
 export function fieldsOf(text: string): Fields {
   const fields = new Map<string, Field>();
   const addWords = (words: string, place: string, column: string | null): void => {

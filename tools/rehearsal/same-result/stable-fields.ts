@@ -5,7 +5,7 @@
  */
 import { printable } from '../../../core/text/printable.js';
 import { SECOND_MS } from '../../../core/units.js';
-import { type Field, type Fields, fieldsOf, hintsAtTime, wordsOf } from './fields.js';
+import { type Field, type Fields, fieldsOf, hintsAtTime, isComputedFraction, wordsOf } from './fields.js';
 import { isMeasuredInAll, type MeasuredTimes } from './measured-times.js';
 
 export interface FieldComparison {
@@ -14,6 +14,8 @@ export interface FieldComparison {
   /** The selectors of the stable fields that have changed, and of the fields that `--exclude` leaves out. */
   readonly changed: readonly string[];
   readonly excluded: readonly string[];
+  /** True if one of the changed fields is a number with a fraction, and no time. */
+  readonly hasChangedFraction: boolean;
   /** The names of the fields that were left out although they may be results. */
   readonly unknown: readonly string[];
   /** The names and values of the measured times that are equal in both plain runs. One of them could also be a result. */
@@ -43,6 +45,7 @@ const NOTHING: FieldComparison = {
   difference: null,
   changed: [],
   excluded: [],
+  hasChangedFraction: false,
   unknown: [],
   roundedTimes: [],
   roundedSelectors: [],
@@ -92,6 +95,7 @@ export function compareFields(
     difference,
     changed: distinct(changed, 'selector'),
     excluded: distinct(excluded, 'selector'),
+    hasChangedFraction: changed.some(isComputedFraction),
     unknown,
     roundedTimes: distinct(roundedTimes, 'name'),
     roundedSelectors: distinct(roundedTimes, 'selector'),

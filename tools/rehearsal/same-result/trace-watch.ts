@@ -54,6 +54,7 @@ export class TraceWatch {
 
 class ExecutionWatch {
   readonly sightings: Sighting[] = [];
+  hasGaps = false;
   readonly #root: string;
   readonly #startedMs: number;
   #stoppedMs: number | null = null;
@@ -77,7 +78,10 @@ class ExecutionWatch {
   }
 
   poll(): void {
-    if (this.sightings.length >= MAX_SIGHTINGS) return;
+    if (this.sightings.length >= MAX_SIGHTINGS) {
+      this.hasGaps = true;
+      return;
+    }
     const startMs = performance.now();
     const found = [...this.#newLines(), ...this.#newMarker()];
     if (startMs >= this.#nextScanMs) {
@@ -93,6 +97,7 @@ class ExecutionWatch {
     if (stats === null || stats.size === this.#logBytes) return [];
     // A log shrinks when the node rotates it.
     const from = Math.max(stats.size < this.#logBytes ? 0 : this.#logBytes, stats.size - MAX_LOG_BYTES);
+    this.hasGaps ||= from !== this.#logBytes;
     const text = read(path, from, stats.size - from).toString('latin1');
     this.#logBytes = from + text.lastIndexOf('\n') + 1;
     const lines = text.split('\n').slice(0, -1);

@@ -21,6 +21,8 @@ export interface ExecutionTrace {
   readonly sightings: readonly Sighting[];
   /** How long its program has run. */
   readonly ranMs: number;
+  /** True if the program has printed so much that some of its lines are missing. */
+  readonly hasGaps?: boolean;
 }
 
 /** The executions of a task, in order. */

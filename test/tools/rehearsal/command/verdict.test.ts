@@ -2,10 +2,11 @@ import { expect, it } from 'vitest';
 import { rehearsedFlags } from '../../../../tools/rehearsal/command/flags.js';
 import { verdictOf } from '../../../../tools/rehearsal/command/verdict.js';
 import { compareResults } from '../../../../tools/rehearsal/same-result/compare.js';
-import { LAST_LINE, type Results } from '../../../../tools/rehearsal/same-result/results.js';
+import { LAST_LINE, LOG, type Results } from '../../../../tools/rehearsal/same-result/results.js';
 import { readExclusions } from '../../../../tools/rehearsal/same-result/settings.js';
 import type { OwnTask } from '../../../../tools/rehearsal/tasks/own/facts.js';
 import { interrupted, undisturbed } from '../same-result/tasks.js';
+import { execution, line } from '../same-result/traces.js';
 
 type Texts = Record<string, string>;
 
@@ -34,6 +35,7 @@ function judge(
     outsideFiles = [] as string[],
     exclude = [] as string[],
     shares = [0.44, 0.95],
+    traces = {} as Record<string, unknown>,
   } = {},
 ) {
   const reader = {
@@ -48,6 +50,7 @@ function judge(
   ).map((one) => ({ ...one, firstDifference: null }));
   const runs = Object.entries({ plain: first, notice: task, crash: task }).map(([kind, one]) => ({
     kind,
+    trace: traces[kind],
     moments: shares.slice(0, kind === 'notice' ? 2 : 1).map((share, at) => ({ share, isLate: at > 0 })),
     timeline: { events: [], tasks: { allEndedMs, limitMs: 60_000, own: { tasks: [one] } } },
   }));
@@ -160,6 +163,26 @@ it('suggests leaving out what a program prints or logs, if something else remain
   );
   expect(judge(ending('3', {}), ending('1', {}))).toMatch(/^failed: the last line differs.* {} not/);
   expect(judge({ ...MODEL, 'a.log': 'a' }, { ...MODEL, 'a.log': 'b' })).toMatch(/^failed.*"exclude":\["a.log"\]/);
+});
+
+it('does not suggest leaving out a computed number in the last line', () => {
+  const ending = (line: string) => ({ ...MODEL, [LAST_LINE]: line });
+  expect(judge(ending('mean 201.86'), ending('mean 15.82'))).toMatch(/^unproven.*don't print them\. {} not/);
+});
+
+it('does not pass equal results if the resumed program has computed other steps', () => {
+  const steps = (first: number, last: number, base: number) =>
+    execution(first, last, (step) => [line(`mean ${base / step}`)]);
+  const traces = { plain: [steps(1, 10, 1.1)], crash: [steps(1, 4, 1.1), steps(5, 10, 1.3)] };
+  expect(judge(MODEL, MODEL, { traces })).toMatch(/^unproven.*steps differ after a crash.*"mean".*\["\(log\)"\]/);
+  expect(judge(MODEL, MODEL, { traces, exclude: ['(log)'] })).toMatch(/^passed/);
+  const printed = { [LAST_LINE]: 'best 100' };
+  expect(judge(printed, printed, { traces })).toMatch(/^unproven.*to a file, and rehearse again\. {} not/);
+  expect(judge({ ...printed, [LOG]: 'a' }, { ...printed, [LOG]: 'b' }, { traces })).toMatch(/^failed.* {} not/);
+});
+
+it('accepts the new record that an experiment tracker starts in each execution', () => {
+  expect(judge(MODEL, { ...MODEL, 'wandb/offline-run-abcdefgh/run.wandb': '\0' })).toMatch(/^passed/);
 });
 
 it('does not pass a changed number only because it is as long as the run', () => {
