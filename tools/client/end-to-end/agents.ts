@@ -3,8 +3,12 @@
  * result prove nothing about it.
  */
 import { nextGeneration, type SlotGeneration, slotLabel } from '../../../core/cloud/slot-generation.js';
+import { heldUntil, planDrain } from '../../../core/drain/plan.js';
 import type { DrainStep } from '../../../core/drain/steps.js';
+import { longestStopMs } from '../../../core/drain/stop-order.js';
+import { nodeTimings } from '../../../core/node/timings.js';
 import type { LaunchedBy } from '../../../core/slots/launch.js';
+import type { Spec } from '../../../core/spec/spec.js';
 import { readIncidents, readLaunches } from '../incidents/read.js';
 import { expect, NotYet, type TestRun } from './test-run.js';
 
@@ -21,11 +25,19 @@ export async function launcherAfter(
 
 const OWN_STEPS: readonly DrainStep[] = ['notify-peers', 'deregister', 'stop'];
 
+/** The times of a drain after a notice. */
+export interface DrainTimes {
+  readonly detectedMs: number;
+  readonly deadlineMs: number;
+  /** When the node left the load balancer. */
+  readonly leftMs: number;
+}
+
 /** @throws Failure unless the node's agent has seen its notice, launched its replacement, and drained the node in time */
-export async function expectOwnDrain(test: TestRun, cluster: string, node: string): Promise<void> {
+export async function expectOwnDrain(test: TestRun, cluster: string, node: string): Promise<DrainTimes> {
   const { spec } = await test.view(cluster);
   const wanted = { id: node, sinceMs: 0, limit: 1, onDemand: new Map() };
-  const { writtenBy, cause, deadlineMs, drainedMs, steps, slotLaunch } = await test.until(5, async () => {
+  const { writtenBy, cause, atMs, deadlineMs, drainedMs, steps, slotLaunch } = await test.until(5, async () => {
     const [incident] = (await readIncidents(test.session, spec, wanted)).incidents;
     return incident ?? new NotYet(`${node} has no incident.`);
   });
@@ -42,4 +54,22 @@ export async function expectOwnDrain(test: TestRun, cluster: string, node: strin
   expect(drainedMs !== null && drainedMs <= deadlineMs, `The agent of ${node} has drained after its deadline.`);
   const by = await launcherAfter(test, cluster, slotLaunch);
   expect(by === 'agent', `The launcher of the replacement was "${by}", and not the agent of ${node}.`);
+  return { detectedMs: atMs, deadlineMs, leftMs: steps.find(({ step }) => step === 'deregister')?.endedMs ?? atMs };
+}
+
+/** Allows for the clocks of EC2 and the node, and for EC2 giving a launch time in whole seconds. */
+const CLOCK_MARGIN_MS = 2_000;
+
+/**
+ * Returns the earliest time at which an interrupted node may rightly leave the load balancer: either its replacement has been
+ * healthy for long enough, or the notice allows no longer wait.
+ */
+export function earliestLeaveMs(
+  { policy, gossip, workloads }: Pick<Spec, 'policy' | 'gossip' | 'workloads'>,
+  { detectedMs, deadlineMs }: DrainTimes,
+  replacementLaunchMs: number,
+): number {
+  const stopMs = longestStopMs(workloads);
+  const limitMs = detectedMs + heldUntil(planDrain(deadlineMs - detectedMs, policy, stopMs), policy, stopMs);
+  return Math.min(limitMs, replacementLaunchMs + nodeTimings(gossip).replacementSettleMs) - CLOCK_MARGIN_MS;
 }

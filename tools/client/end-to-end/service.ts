@@ -4,12 +4,13 @@ import { pause } from '../../../aws/pause.js';
 import { shellWord } from '../../../core/text/split-command.js';
 import { SECOND_MS } from '../../../core/units.js';
 import { embeddedFile } from '../../embedded/files.js';
+import { seconds } from '../checks/checks.js';
 import { findStack, type Outputs } from '../stacks/read.js';
 import { isRehearsal } from '../up/emulated-bootstrap.js';
 import type { OpsNode } from '../view/answers.js';
 import { readNodes } from '../view/read.js';
 import { isReplacement } from '../view/view.js';
-import { expectOwnDrain, launcherAfter } from './agents.js';
+import { earliestLeaveMs, expectOwnDrain, launcherAfter } from './agents.js';
 import { measureBoot } from './boot-times.js';
 import { testCloudWatch } from './cloudwatch.js';
 import { crash, interrupt, onNode, stopAgent } from './faults.js';
@@ -178,8 +179,15 @@ async function underLoad(test: TestRun, outputs: Outputs, nodes: readonly OpsNod
     `${failed} of ${sent} requests have failed, the first at ${failures[0]?.time}: ${failures[0]?.problem}.${complaints}`,
   );
   expect(sent >= needed, `Only ${sent} requests were sent, but ${needed} are needed to cover the interruption.`);
-  await expectOwnDrain(test, webCluster(test), victim.instanceId);
-  await measureBoot(test, (await onlyReplacement(test, victim)).node);
+  const drain = await expectOwnDrain(test, webCluster(test), victim.instanceId);
+  const { node } = await onlyReplacement(test, victim);
+  const stayedMs = drain.leftMs - drain.detectedMs;
+  test.measure('An interrupted node leaves the load balancer', stayedMs, '53 s, or less after a fast boot');
+  await measureBoot(test, node);
+  expect(
+    drain.leftMs >= earliestLeaveMs((await test.view(webCluster(test))).spec, drain, node.launchTimeMs),
+    `${victim.instanceId} has left the load balancer ${seconds(stayedMs)} after its notice, without waiting for its replacement.`,
+  );
   return `All ${sent} requests have succeeded.${complaints}`;
 }
 

@@ -5,9 +5,9 @@ import { UserError } from '../../../core/text/user-error.js';
 /** The minutes are guesses, from the manual's estimates and from how long CloudFormation usually takes. */
 export const STEPS = {
   job: {
-    minutes: 20,
+    minutes: 25,
     interruptions: 1,
-    text: 'A job starts a cluster from zero, and survives an interruption and a crash.',
+    text: 'A job starts a cluster from zero, and survives an interruption, a crash, and a move to a peer.',
   },
   service: {
     minutes: 20,

@@ -1,6 +1,7 @@
 /** The steps of the end-to-end test that use `synkti up` and `synkti run`: the job, and the GPU. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { pause } from '../../../aws/pause.js';
 import { startTimesOf } from '../../../core/tasks/queue/reports/start-times.js';
 import type { Attempt, Lease } from '../../../core/tasks/queue/task.js';
 import { embeddedFile } from '../../embedded/files.js';
@@ -144,16 +145,7 @@ export async function testJob(test: TestRun): Promise<void> {
       await test.check('job', text, async () => '', skip);
       continue;
     }
-    // Synkti uploads a state at most twice per interval. The other job must save because of its notice, not of the time.
-    const interval = fault === 'crash' ? '10s' : '1h';
-    const job = new Job(test, 'job', fault, [
-      '--checkpoint',
-      'state',
-      '--checkpoint-interval',
-      interval,
-      'job.py',
-      fault,
-    ]);
+    const job = newJob(test, fault, fault);
     if (
       isFirst &&
       !(await test.check('job', 'A task starts a node, and installs a compiled package', () => start(job)))
@@ -164,7 +156,47 @@ export async function testJob(test: TestRun): Promise<void> {
     await test.check('job', text, () => survive(job, fault), obstacle);
     await job.close();
   }
+  await test.check('job', 'A draining node hands its job to a peer', () => handOff(test), obstacle);
 }
+
+function newJob(test: TestRun, id: string, fault: 'interruption' | 'crash'): Job {
+  // Synkti uploads a state at most twice per interval. The other job must save because of its notice, not of the time.
+  const interval = fault === 'crash' ? '10s' : '1h';
+  return new Job(test, 'job', id, ['--checkpoint', 'state', '--checkpoint-interval', interval, 'job.py', fault]);
+}
+
+/** One job fills a node until the other has started on a second one. Canceling it leaves a peer with room. */
+async function handOff(test: TestRun): Promise<string> {
+  const open = [newJob(test, 'filler', 'interruption')];
+  try {
+    const [{ instanceId: peer }] = await halfway(open[0] as Job);
+    const job = newJob(test, 'handoff', 'interruption');
+    open.push(job);
+    const [{ instanceId }] = await halfway(job);
+    await serving(job, instanceId);
+    await open.shift()?.close();
+    // The peer learns of the cancellation when it next renews the lease, and gossip then spreads its free room.
+    const [workload] = (await test.view(job.cluster)).spec.workloads;
+    await pause((workload?.kind === 'tasks' ? workload.leaseMs : 0) * 0.6, test.signal);
+    await test.json(20, 'drain', instanceId, '--cluster', job.cluster, '--yes', '--force', '--no-wait');
+    const [first, second] = await job.finish(15, JOB_RESULT);
+    expect(
+      first?.end === 'handed-off' && second?.instanceId === peer,
+      `The job was not handed to ${peer}. Its first execution has ended as "${first?.end}", and the next ran on ${second?.instanceId}.`,
+    );
+    test.measure('A task pauses when a peer has room', programStartMs(second) - Number(first.endedMs), null);
+    return `It continued on ${peer}.`;
+  } finally {
+    for (const job of open) await job.close();
+  }
+}
+
+const serving = ({ test, cluster }: Job, instanceId: string): Promise<true> =>
+  test.until(5, async () => {
+    const { nodes } = await test.view(cluster);
+    const isListed = nodes.some(({ node, condition }) => node.instanceId === instanceId && condition === 'serving');
+    return isListed || new NotYet(`EC2 does not list ${instanceId} as a node that serves.`);
+  });
 
 const halfway = (job: Job): Promise<readonly [Attempt, number]> =>
   job.waitFor('has not printed its first line', 15, ({ attempts: [first] }, submittedMs) =>
@@ -185,11 +217,7 @@ async function survive(job: Job, fault: 'interruption' | 'crash'): Promise<strin
   let complaints = '';
   if (fault === 'crash') await job.waitFor('has no checkpoint', 5, ({ checkpoint }) => checkpoint !== null);
   else expect(lifecycle === 'spot', 'The node is On-Demand, so no Spot launch has succeeded. See job/slots.jsonl.');
-  await test.until(5, async () => {
-    const { nodes } = await test.view(cluster);
-    const isListed = nodes.some(({ node, condition }) => node.instanceId === instanceId && condition === 'serving');
-    return isListed || new NotYet(`EC2 does not list ${instanceId} as a node that serves.`);
-  });
+  await serving(job, instanceId);
   const faultMs = Date.now();
   if (fault === 'crash') await crash(test, instanceId);
   else complaints = await interrupt(test, cluster, instanceId);
