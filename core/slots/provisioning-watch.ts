@@ -46,15 +46,19 @@ export function handleSearchResult(state: Provisioning, outcome: Outcome<'findNo
   }
   // The owner of a timed-out claim left no visible node, so this caller takes over.
   if (searchingSinceMs === null) return { ...state, stage: 'claim', retries: 0, dueMs: ctx.nowMs };
-  return ctx.nowMs - searchingSinceMs >= SEARCH_TIMEOUT_MS ? abandonAttempt(state, ctx) : searchAgain(state, ctx);
+  return ctx.nowMs - searchingSinceMs >= SEARCH_TIMEOUT_MS ? abandonGeneration(state, ctx) : searchAgain(state, ctx);
 }
 
 /** Reads the slot record before the next search, because the caller that used the token writes its result there. */
 const searchAgain = (state: Provisioning, ctx: Context): Provisioning =>
   retrySoon({ ...state, stage: 'slot-record' }, ctx);
 
-function abandonAttempt(state: Provisioning, ctx: Context): Provisioning {
-  const slotLaunch = { ...state.slotLaunch, attempt: state.slotLaunch.attempt + 1 };
+/**
+ * A caller that could not reach S3 during a shortage has used up many tokens, and each of them would take another search. So
+ * the launch continues with the tokens of the next generation.
+ */
+function abandonGeneration(state: Provisioning, ctx: Context): Provisioning {
+  const slotLaunch = { ...state.slotLaunch, generation: state.slotLaunch.generation + 1, attempt: 0 };
   return { ...resetAttempt(state), slotLaunch, stage: 'advance', dueMs: ctx.nowMs, event: 'nothing-launched' };
 }
 

@@ -49,7 +49,7 @@
  *
  * - An attempt has launched nothing only if EC2 says so. After a lost response, the caller retries with the same token.
  * - EC2 lists new instances with a delay. If a token was already used, its node counts as missing only after a search
- *   of `SEARCH_TIMEOUT_MS`.
+ *   of `SEARCH_TIMEOUT_MS`. The next generation then starts.
  * - A retry keeps the pools and the capacity type of its attempt, even if on-demand capacity is requested in the
  *   meantime. EC2 would reject the same token with other parameters.
  */
@@ -92,7 +92,7 @@ import { awaitsSmallerSizes, refusalFor } from './refusal.js';
 export const RECORD_TIMEOUT_MS = 10_000;
 /**
  * The same limit for a caller whose last launch was denied. Its next launch is likely to use up another token without a
- * node. Unless the slot record says so, each such token costs the next caller a whole search.
+ * node. Unless the slot record says so, such a token costs the next caller a whole search.
  */
 export const DENIED_RECORD_TIMEOUT_MS = SEARCH_TIMEOUT_MS;
 /** How often a caller tries to write its final result to the slot record before it continues without that. */

@@ -158,7 +158,7 @@ describe('provisioning by several callers', () => {
     const world = new World();
     // EC2 repeats the answer of the token, without the instances.
     const empty = (call: CloudCall, now: number): Outcome =>
-      call.op === 'launch' && call.request.slotLaunch.attempt === POSITION.attempt
+      call.op === 'launch' && call.request.slotLaunch.generation === POSITION.generation
         ? { ok: true, value: { instanceIds: [], errors: [] } }
         : world.answer(call, now);
     const claim = { by: 'failed', atMs: wallMs(EPOCH_MS), searchingSinceMs: wallMs(EPOCH_MS - 40_000) };

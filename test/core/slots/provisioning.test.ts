@@ -258,7 +258,7 @@ describe('provisioning after a mismatch', () => {
     }
     expect(run.now - since).toBeGreaterThanOrEqual(SEARCH_TIMEOUT_MS);
     expect(run.now - since).toBeLessThan(SEARCH_TIMEOUT_MS + 10_000);
-    expect(run.provisioning).toMatchObject({ stage: 'advance', slotLaunch: slotLaunchOf(3, 18, 1) });
+    expect(run.provisioning).toMatchObject({ stage: 'advance', slotLaunch: { generation: 19, attempt: 0 } });
     expect(run.events).toEqual(['nothing-launched']);
   });
 
