@@ -63,6 +63,17 @@ describe('a worker', () => {
     expect(stops(early)).toEqual([['worker', 113_000]]);
   });
 
+  it.each([
+    [undefined, true],
+    ['drain-starts', false],
+  ] as const)("with stopWhen %s, ends the web server's wait for its replacement early: %s", (stopWhen, isEarly) => {
+    const host = hostWith({ stopTimeoutMs: 90_000, stopWhen }, [api]);
+    host.state.spec = { ...host.state.spec, policy: policyOf({ requestMs: 30_000 }) };
+    host.interrupt(120_000);
+    pass(host, 2_000);
+    expect(host.calls('deregisterTarget').length > 0).toBe(isEarly);
+  });
+
   it('does not delay the web server if it has a port of its own', () => {
     const host = hostWith({ port: 9_000, stopWhen: 'drain-starts' }, [api]);
     host.step({ type: 'stop', reason: 'signal' });
