@@ -8,7 +8,7 @@ import { showDuration } from '../../core/text/values.js';
 import { makeFolder, readText, requireWritable } from '../client/files.js';
 import { wrap } from '../client/layout.js';
 import type { ContainerEngine, FaultInput } from '../emulator/index.js';
-import { NO_PART } from '../files/decode.js';
+import { NO_PART, NUMBERS } from '../files/decode.js';
 import { dailyLoad, type Load, loadFrom, spikeLoad } from '../files/load.js';
 import type { BootSettings } from './boot/node.js';
 import type { Bundles } from './bundles.js';
@@ -242,7 +242,7 @@ function readLoad(text: string, rate: number, seed: string, report: (text: strin
   if (text === 'spike') return spikeLoad(rate, SPIKE);
   // One second has the load of six minutes.
   if (text === 'daily') return dailyLoad(rate, seed, 2).filter((_, second) => second % 360 === 0);
-  return loadFrom(readText(text, '--load', NO_PART), text, report);
+  return loadFrom(readText(text, '--load', NUMBERS), text, report);
 }
 
 const SPIKE = { beforeS: 15, lengthS: 60, afterS: 45 };

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { readText } from '../../../tools/client/files.js';
 import { readSubmission } from '../../../tools/client/tasks/submit/submission.js';
-import { type ExactPart, NO_PART } from '../../../tools/files/decode.js';
+import { type ExactPart, NO_PART, NUMBERS } from '../../../tools/files/decode.js';
 import { withoutComment } from '../../../tools/files/variables.js';
 
 const folder = mkdtempSync(join(tmpdir(), 'synkti-files-'));
@@ -42,7 +42,9 @@ describe('a file that a user names', () => {
       [Buffer.from('a\n'), wide('秘密.txt\r\n')],
       'line 2 is not valid UTF-8. It may',
     ],
-    ['UTF-16 to which Bash has appended', [wide('\ufeffa\r\n'), Buffer.from('b\n')], 'last line is not valid UTF-16LE'],
+    ['UTF-16 to which Bash has appended', [wide('\ufeffa\r\n'), Buffer.from('b\n')], 'line 2 is not valid UTF-16LE'],
+    ['the same in the middle', [wide('\ufeffa\r\n'), Buffer.from('key.txt\n'), wide('b\r\n')], 'line 2 is not valid'],
+    ['the same from cmd.exe', [wide('\ufeffa\r\n'), Buffer.from('ab\r\n'), wide('b\r\n')], 'line 2 is not valid'],
     ['the same with an odd length', [wide('\ufeffa\r\n'), Buffer.from('bc\n')], 'line 2 is not valid UTF-16LE'],
     ['two joined files', [wide('\ufeffa\r\n'), wide('\ufeffb\r\n')], 'line 2 starts with the invisible'],
     ['UTF-32', [Buffer.from([0xff, 0xfe, 0, 0, 0x61, 0, 0, 0])], 'line 1 is not valid UTF-16LE'],
@@ -54,6 +56,15 @@ describe('a file that a user names', () => {
     expect(() => variables('# Größe', 'A=München')).toThrow(/line 2 is not valid UTF-8.*Windows-1252/);
     expect(() => variables('A="x #ü"')).toThrow('line 1');
     expect(() => variables('A=x#ü')).toThrow('line 1');
+  });
+
+  it('may have Chinese and Punjabi in UTF-16', () => {
+    expect(read(wide('\ufeff秘密.txt\nਗੁਪਤ.txt\n'))).toBe('秘密.txt\nਗੁਪਤ.txt\n');
+  });
+
+  it('is rejected as a table only if a number is in another encoding', () => {
+    expect(read(Buffer.from('Größe\n1200', 'latin1'), NUMBERS)).toContain('1200');
+    expect(() => read(Buffer.from('Größe\n1\xa0200', 'latin1'), NUMBERS)).toThrow(/line 2 .*Windows-1252/);
   });
 
   it('is rejected as a task file in Windows-1252', () => {

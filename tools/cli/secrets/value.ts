@@ -48,7 +48,7 @@ function textOf(bytes: Buffer): string {
   const text = bytes.toString('utf8');
   if (bytes.includes(0) || !Buffer.from(text).equals(bytes)) {
     throw new UserError(
-      'The value is not text in UTF-8, so a variable cannot hold it. Encode it first, for example with base64.',
+      'The value is not text in UTF-8, so a variable cannot hold it. Save a text file as UTF-8, or encode other data, for example with base64.',
     );
   }
   return text.replace(/^\uFEFF/, '').replace(/^([^\r\n]*)\r?\n$/, '$1');

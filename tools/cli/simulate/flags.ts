@@ -3,7 +3,7 @@ import { basename, dirname, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { durationMs } from '../../../core/text/values.js';
 import { readText } from '../../client/files.js';
-import { NO_PART } from '../../files/decode.js';
+import { NO_PART, NUMBERS } from '../../files/decode.js';
 import { loadFrom } from '../../files/load.js';
 import { DEFAULTS, flagOf, NUMBER_OPTIONS, type SimulateOptions } from '../../sim/campaign/options.js';
 import { SimInputError } from '../../sim/error.js';
@@ -103,7 +103,7 @@ function readTraces(paths: readonly string[]): Trace[] {
 
 const readLoad = (path: string): NamedLoad => ({
   name: basename(path),
-  rates: loadFrom(readText(path, '--load', NO_PART), path, (text) => writeError(`${text}\n`)),
+  rates: loadFrom(readText(path, '--load', NUMBERS), path, (text) => writeError(`${text}\n`)),
 });
 
 function modelFrom(size: unknown, context: unknown, bits: unknown): SimulateOptions['model'] {

@@ -36,7 +36,7 @@ export async function findSubnets(
   const missing = filter === 'subnet-id' ? values.find((value) => !found.some(({ id }) => id === value)) : undefined;
   if (missing === undefined) return found;
   throw new UserError(
-    `Your account has no subnet ${missing} in ${await ec2.config.region()}. Check the ID, or select another Region or profile.`,
+    `Your account has no subnet ${missing} in ${await ec2.config.region()}. Check the ID, or select another Region or account with --region or --profile.`,
   );
 }
 

@@ -256,6 +256,6 @@ it.each([
 ])('refuses a value of %s in Windows-1252, but not a comment', async (name, start, damaged, line) => {
   expect((await planned({ [name]: Buffer.from(start, 'latin1') })).text).toBe(`from ${name}`);
   await expect(planned({ [name]: Buffer.from(start + damaged, 'latin1') })).rejects.toThrow(
-    `Cannot read ${name}: line ${line} is not valid UTF-8. The encoding is probably Windows-1252`,
+    `Cannot read ${name}: line ${line} is not valid UTF-8. The file may have another encoding, such as Windows-1252`,
   );
 });

@@ -149,6 +149,15 @@ describe('a working folder', () => {
     expect(pathsIn(packed().body)).toEqual(['.gitignore', '.synktiignore']);
   });
 
+  it.each([
+    ['NFC', 'NFD'],
+    ['NFD', 'NFC'],
+  ])('honors a rule in %s for a name in %s', (rule, name) => {
+    const files = { '.gitignore': 'é.txt'.normalize(rule), '.synktiignore': 'ü.txt'.normalize(rule) };
+    write({ ...files, ['é.txt'.normalize(name)]: '', ['ü.txt'.normalize(name)]: '' });
+    expect(pathsIn(packed().body)).toEqual(Object.keys(files));
+  });
+
   it('is not sent if its rules are unreadable', () => {
     write({ '.synktiignore': Buffer.from([1, 0, 2]) });
     expect(() => packed()).toThrow('.synktiignore: line 1 is not valid UTF-8');

@@ -38,7 +38,8 @@ export function verdictOn(
 ): 'ignored' | 'included' | null {
   for (const one of rules) {
     const inside = relative(one.base, path).split(sep).join('/');
-    const tested = isFolder ? `${inside}/` : inside;
+    // macOS and its editors can spell an accented letter in two ways.
+    const tested = (isFolder ? `${inside}/` : inside).normalize();
     if (one.outputs?.has(inside) === false && !one.own.test(tested).unignored) return 'ignored';
     const { ignored, unignored } = one[which].test(tested);
     if (ignored || unignored) return ignored ? 'ignored' : 'included';
@@ -75,10 +76,11 @@ export function rulesOfNamed(
   );
 }
 
-function compileRules(folder: string, git: string, { rules: own, outputs }: IgnoreFile): readonly IgnoreRules[] {
+function compileRules(folder: string, git: string, { rules, outputs }: IgnoreFile): readonly IgnoreRules[] {
+  const own = rules.normalize();
   if (git + own === '' && outputs === null) return [];
   // Later rules take precedence, so `.synktiignore` can include a file that `.gitignore` excludes.
-  const [all, exact] = [`${git}\n${own}`, { ignoreCase: false }];
+  const [all, exact] = [`${git.normalize()}\n${own}`, { ignoreCase: false }];
   return [
     {
       base: folder,
