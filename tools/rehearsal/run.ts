@@ -163,7 +163,7 @@ async function rehearse(session: Session): Promise<RunEnd> {
     lag: lag.stop(),
     ...(job === null ? {} : { job: await job.stop() }),
     ...jobTaskFacts(events),
-    ...(tasks === null ? {} : { tasks: tasks.facts(events, settings.location.pools) }),
+    ...(tasks === null ? {} : { tasks: tasks.facts(events, settings.location.pools, isOfCommand(settings)) }),
     ...(answers === null ? {} : { answers: answers.facts() }),
   };
   const figures: RunFigures = {
@@ -183,6 +183,9 @@ async function rehearse(session: Session): Promise<RunEnd> {
   await onPlayed?.(whole);
   return cleanUp(session, deployed, upToEnd(whole, deployed), figures, target?.url ?? null);
 }
+
+/** The verdict on a command does not depend on how its cluster recovers, so its runs end with their task. */
+const isOfCommand = ({ sameResult }: Settings): boolean => sameResult?.command !== undefined;
 
 /** A run that ends early has no checks, so its logs name the broken invariants. */
 const invariantLines = (runDir: string): string[] => readBrokenInvariants(runDir).map(brokenInvariantText);
@@ -377,10 +380,8 @@ async function playScenario(session: Session, stack: StackRun, tasks: TaskRun | 
     display.note(`${why}: ${countText(player.left, 'action')} skipped`);
   }
   player.stop();
-  // The verdict on a command does not depend on how its cluster recovers.
-  const isOfCommand = settings.sameResult?.command !== undefined;
-  await until(() => tasks === null || (isOfCommand ? !tasks.awaitsLog : tasks.settled), ARCHIVE_MS, signal);
-  if (isOfCommand) return;
+  await until(() => tasks === null || (isOfCommand(settings) ? !tasks.awaitsLog : tasks.settled), ARCHIVE_MS, signal);
+  if (isOfCommand(settings)) return;
   const isSettled = (): boolean => !player.isInterrupting && settled(look, stack);
   const hasSettled = await until(isSettled, timings.noticeMs + timings.healMs + extraMs(stack, timings), signal);
   await until(() => false, CALM_MS, signal);

@@ -36,6 +36,7 @@ export function orExclude(text: string, files: readonly Difference[]): Fix {
 
 export const LOSES_LINES =
   'Check that the program skips no step, opens the file for appending, and flushes it before each save.';
+const HALF_WRITTEN = 'If it skips files that already exist, let it write each under another name, and then rename it.';
 export const CHECK_STATE =
   'Check that the program saves and loads all that its later steps use: the number of the next step, each random generator, and values such as totals or the best score so far.';
 export const RESUME_ARGUMENTS =
@@ -83,10 +84,10 @@ function whatToCheck({ task, different }: Compared): string {
     isText(file) && file.actual && file.expected ? file.actual.lines - file.expected.lines : 0;
   const [longer, shorter] = [files.filter((one) => growth(one) > 0), files.filter((one) => growth(one) < 0)];
   const texts = [
+    (files.length === 0 || files.length > longer.length + shorter.length) && CHECK_STATE,
     longer.length > 0 &&
       `There are more lines in ${namesOf(longer)}. Check that the program resumes after its last finished step, and repeats neither a header nor the lines that follow its last save.`,
-    shorter.length > 0 && `There are fewer lines in ${namesOf(shorter)}. ${LOSES_LINES}`,
-    (files.length === 0 || files.length > longer.length + shorter.length) && CHECK_STATE,
+    shorter.length > 0 && `There are fewer lines in ${namesOf(shorter)}. ${LOSES_LINES} ${HALF_WRITTEN}`,
   ];
   return texts.filter(Boolean).join(' ');
 }

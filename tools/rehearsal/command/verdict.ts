@@ -268,8 +268,11 @@ function judgeProof(evidence: Evidence, faulted: readonly Compared[]): Judgment 
     }),
   );
   if (random.length > 0) {
-    const text = 'Set the random seeds, and keep times and IDs out of the results and their names.';
-    return unproven(`two plain runs disagree on ${namesOf(random)}.`, orExclude(text, random));
+    const text =
+      'Set the random seeds, sort sets before you use their order, and keep times and IDs out of the results and their names.';
+    // Leaving out everything would prove nothing.
+    const fix = faulted.every(({ equal }) => equal > 0) ? orExclude(text, random) : { text };
+    return unproven(`two plain runs disagree on ${namesOf(random)}.`, fix);
   }
   if (faulted.every(({ equal }) => equal > 0)) return null;
   return unproven('the program left nothing to compare.', {

@@ -2,6 +2,7 @@
  * Decides whether a program has used its checkpoint, from the run with notices. Its last execution follows a late fault, so
  * a program that resumes has little left to do. A crash says less, because it can rightly lose all saves. Pure.
  */
+import { sumOf } from '../../../core/sum.js';
 import { countText } from '../../../core/text/format.js';
 import { printable } from '../../../core/text/printable.js';
 import { seconds } from '../../client/checks/checks.js';
@@ -25,6 +26,8 @@ const MIN_SAVED_SHARE = 0.2;
 const MIN_PACE_SHARE = 0.5;
 /** Steps that take less in all, such as the lines of a table, say nothing about a pace. */
 const MIN_SPAN_MS = 500;
+/** How much faster a run may be than the plain one. */
+const MAX_SPEEDUP = 1.5;
 
 interface Steps {
   readonly usual: readonly Sighting[];
@@ -36,7 +39,9 @@ const spanMs = (all: readonly Sighting[]): number => (all.at(-1)?.atMs ?? 0) - (
 
 /** Returns the kinds of lines, files, and saves that the program was producing when it saved the last checkpoint. */
 function stepsAtSave(course: Course, trace: Trace): Steps[] {
-  const reachedMs = positionMs(course, trace.slice(0, -1));
+  const earlier = trace.slice(0, -1);
+  // A program may print one of its last lines when it resumes too. It cannot have come much further than its time allowed.
+  const reachedMs = Math.min(positionMs(course, earlier), MAX_SPEEDUP * sumOf(earlier, ({ ranMs }) => ranMs));
   const savedMs = course.savesMs.length === 0 ? reachedMs : (course.savesMs.findLast((ms) => ms <= reachedMs) ?? 0);
   const kindsOf = (all: readonly Sighting[]): ReadonlyMap<string, readonly Sighting[]> =>
     new Map([...seriesOf(all), ['marker', all.filter(({ kind }) => kind === 'marker')]]);

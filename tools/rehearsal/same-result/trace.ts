@@ -53,7 +53,7 @@ const FINAL_PHASE_SHARE = 0.7;
 /** The late moment of a program that saves only when it is asked to. */
 const LATE_SHARE = 0.92;
 
-export const keyOf = ({ path, value }: Sighting): string => `${path}\n${value}`;
+export const keyOf = ({ kind, path, value }: Sighting): string => `${kind} ${path}\n${value}`;
 
 /** Returns a line without its numbers. Only the last version of a progress bar counts. */
 export const shapeOf = (line: string): string =>
@@ -78,7 +78,8 @@ export function courseOf(trace: Trace): Course | null {
   if (trace.length !== 1 || sightings.length === 0) return null;
   const landmarks = new Map<string, number>();
   const seen = new Set<string>();
-  for (const one of sightings.filter(({ kind }) => kind !== 'marker')) {
+  // A resumed program can print a blank line or a rule anywhere.
+  for (const one of sightings.filter(({ value }) => /[\p{L}\d]/u.test(value))) {
     if (seen.has(keyOf(one))) landmarks.delete(keyOf(one));
     else landmarks.set(keyOf(one), one.atMs);
     seen.add(keyOf(one));

@@ -202,15 +202,17 @@ export class TaskRun {
     this.#options.report(text);
   }
 
-  facts(events: readonly TimelineEvent[], pools: readonly PoolSettings[]): TaskFacts {
+  /** @param skipsArchive true if the run ends before the nodes have moved the final leases into their journals */
+  facts(events: readonly TimelineEvent[], pools: readonly PoolSettings[], skipsArchive: boolean): TaskFacts {
     const ids = new Map(this.#tasks.map(({ key }) => [key.slice(0, key.lastIndexOf('.')), key]));
     const toMs = this.#allEndedMs ?? Date.now();
     const own = this.#ownFacts(events);
+    const leases = (own?.tasks ?? []).flatMap(({ key, lease }) => (lease === null ? [] : { task: key, lease }));
     return {
       ...(own === null ? {} : { own }),
       tasks: this.#tasks,
       writes: this.#register.writes,
-      records: this.#register.records(),
+      records: skipsArchive ? leases : this.#register.records(),
       openLeft: this.#register.openLeft,
       stuck: this.#register.stuck(),
       leasesLeft: this.#register.leasesLeft,

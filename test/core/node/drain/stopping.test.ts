@@ -67,7 +67,7 @@ describe('a worker', () => {
     [undefined, true],
     ['drain-starts', false],
   ] as const)("with stopWhen %s, ends the web server's wait for its replacement early: %s", (stopWhen, isEarly) => {
-    const host = hostWith({ stopTimeoutMs: 90_000, stopWhen }, [api]);
+    const host = hostWith({ stopTimeoutMs: 90_000, ...(stopWhen && { stopWhen }) }, [api]);
     host.state.spec = { ...host.state.spec, policy: policyOf({ requestMs: 30_000 }) };
     host.interrupt(120_000);
     pass(host, 2_000);

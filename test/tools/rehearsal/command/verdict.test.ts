@@ -102,6 +102,7 @@ it('passes equal results, and names the logs that it could not compare', () => {
 
 it('proves nothing if a result differs in every run, or if there is none', () => {
   expect(varying('best.pt')).toMatch(/^unproven.*random seeds.*"exclude":\["best.pt"\]/);
+  expect(judge({ a: '\0x' }, { a: '\0y' }, { again: { a: '\0z' } })).toMatch(/^unproven.*random seeds.* {} not/);
   expect(judge({}, {})).toMatch(/^unproven.*nothing to compare/);
   expect(judge(MODEL, MODEL, { task: undisturbed(15_000) })).toMatch(/^unproven.*ended before/);
   expect(judge(MODEL, MODEL, { allEndedMs: null })).toMatch(/^unproven.*within 1m.*"taskLimit":"4m"/);

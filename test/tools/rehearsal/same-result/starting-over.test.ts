@@ -42,6 +42,11 @@ it('does not blame a slow start, or a program that prints the steps that it skip
   expect(judge(WHOLE, BEFORE, skipping)).toBeNull();
 });
 
+it('does not blame a program that has printed its last line early', () => {
+  const early = execution(1, 5, (step) => [line(step === 5 ? 'step 40 loss 0.40' : `step ${step} loss 0.${step}`)]);
+  expect(judge(execution(1, 40), early, execution(6, 40))).toBeNull();
+});
+
 it('is not fooled by a download that only the first execution needs', () => {
   const download = [1, 2, 3].map((part) => ({ kind: 'line', path: '', value: `part ${part}`, atMs: part * 900 }));
   const first = (trace: ExecutionTrace) => ({ ...trace, sightings: [...download, ...trace.sightings] }) as never;

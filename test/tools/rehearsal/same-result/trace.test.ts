@@ -7,7 +7,7 @@ import {
   positionMs,
   printedBefore,
 } from '../../../../tools/rehearsal/same-result/trace.js';
-import { courseWith, execution, STARTUP_MS } from './traces.js';
+import { courseWith, execution, line, STARTUP_MS } from './traces.js';
 
 it('aims at the last step, and one earlier if the program finishes its step after a notice', () => {
   expect(
@@ -30,6 +30,12 @@ it('follows what a resumed program prints, however slow it is', () => {
   const { sightings, ranMs } = execution(5, 7);
   const slow = { sightings: sightings.map((one) => ({ ...one, atMs: 3 * one.atMs })), ranMs: 3 * ranMs };
   expect(positionMs(courseWith(), [execution(1, 4), slow])).toBe(STARTUP_MS + 7_000);
+});
+
+it.each(['', '-----'])('does not take the line "%s" at the end of the plain run for a sign of progress', (value) => {
+  const shown = (step: number) => (step === 10 ? [line(value)] : []);
+  const early = execution(1, 2, (step) => (step === 2 && value !== '' ? [line(value)] : []));
+  expect(positionMs(courseWith(shown), [early])).toBe(STARTUP_MS + 2_000);
 });
 
 it('does not count the second startup of a program that prints no steps', () => {
