@@ -8,7 +8,7 @@ import { printable } from '../../../core/text/printable.js';
 import { seconds } from '../../client/checks/checks.js';
 import { executionsOf, isEmpty } from '../tasks/own/executions.js';
 import { guideOf, type PlayedRun, runOf, tasksOf } from './facts.js';
-import { type Course, courseOf, positionMs, RECORD, type Sighting, seriesOf, type Trace } from './trace.js';
+import { type Course, courseOf, keyOf, positionMs, RECORD, type Sighting, seriesOf, type Trace } from './trace.js';
 
 export interface StartOver {
   /** False if only the time says so, because a slow start or a busy machine looks the same. */
@@ -33,6 +33,8 @@ interface Steps {
   readonly usual: readonly Sighting[];
   readonly found: readonly Sighting[];
   readonly isRepeated: boolean;
+  /** True if it has done the very same first steps again, or exactly as many. A resume that goes astray can take long too. */
+  readonly isExact: boolean;
 }
 
 const spanMs = (all: readonly Sighting[]): number => (all.at(-1)?.atMs ?? 0) - (all[0]?.atMs ?? 0);
@@ -52,7 +54,14 @@ function stepsAtSave(course: Course, trace: Trace): Steps[] {
     if (!isTelling || (usual.at(-1)?.atMs ?? 0) < savedMs || RECORD.test(usual[0]?.path ?? '')) return [];
     const found = last.get(name) ?? [];
     const isRepeated = found.length > usual.length - saved / 2 && spanMs(found) >= MIN_PACE_SHARE * spanMs(usual);
-    return { usual, found, isRepeated };
+    const first = new Set(
+      usual
+        .slice(0, saved / 2)
+        .map(keyOf)
+        .filter((key) => course.landmarks.has(key)),
+    );
+    const isExact = found.length === usual.length || found.some((one) => first.has(keyOf(one)));
+    return { usual, found, isRepeated, isExact };
   });
 }
 
@@ -81,8 +90,9 @@ export function findStartOver(runs: readonly PlayedRun[]): StartOver | null {
   const share = last.workedMs / usual.workedMs;
   // Without regular saves, the steps may belong to a phase that follows the only save.
   const hasSaves = course !== null && course.savesMs.length > 0;
-  const isClear = steps.length > 0 && repeated.length === steps.length && (hasSaves || share >= WHOLE_SHARE);
-  if (!isClear && (share < RESUMED_SHARE || (steps.length > 0 && repeated.length === 0))) return null;
+  const isLikely = steps.length > 0 && repeated.length === steps.length && (hasSaves || share >= WHOLE_SHARE);
+  if (!isLikely && (share < RESUMED_SHARE || (steps.length > 0 && repeated.length === 0))) return null;
   const times = `With its last checkpoint, the program ran for ${seconds(last.workedMs)}, against ${seconds(usual.workedMs)} from its start.`;
+  const isClear = isLikely && repeated.some(({ isExact }) => isExact);
   return { isClear, evidence: `${times}${repeated[0] === undefined ? '' : stepsText(repeated[0])}` };
 }

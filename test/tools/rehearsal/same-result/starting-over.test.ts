@@ -29,6 +29,12 @@ it('finds a program that does all of its steps again', () => {
   expect(judge(WHOLE, BEFORE, WHOLE, { ...interrupted(), checkpoints: [] })).toBeNull();
 });
 
+it('tells the same steps from a resume that has gone astray, and needs as many more', () => {
+  expect(judge(WHOLE, BEFORE, execution(1, 9))).toMatch(/^clear:/);
+  expect(judge(WHOLE, BEFORE, execution(10, 18))).toMatch(/^unclear/);
+  expect(judge(WHOLE, BEFORE, execution(10, 19))).toMatch(/^clear:/);
+});
+
 it('needs neither lines that repeat, nor a marker', () => {
   const timed = (run: number) => (step: number) => [line(`step ${step} took 0.${run}${step} s`)];
   expect(judge(execution(1, 10, timed(1)), execution(1, 9, timed(2)), execution(1, 10, timed(3)))).toMatch(/^clear/);
