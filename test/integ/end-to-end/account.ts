@@ -79,8 +79,11 @@ async function startAws(options: AccountOptions, index: string): Promise<AwsEmul
     gossip: 'lan',
     stubFor: ({ port, healthPath }) => stubFor(bundles.exampleService, port, healthPath),
   });
-  const withIndex = (spec: string): string =>
-    spec.replace('"SYNKTI_PYTHON":', `"PIP_INDEX_URL":"${index}","SYNKTI_PYTHON":`);
+  const adapted = (spec: string): string =>
+    spec
+      .replace('"SYNKTI_PYTHON":', `"PIP_INDEX_URL":"${index}","SYNKTI_PYTHON":`)
+      // With its whole stop timeout, a web node would have no time to wait for its replacement in so short a notice.
+      .replace('"kind":"container"', `$&,"stopTimeoutMs":${Math.round(30_000 * times.pace)}`);
   const aws = await startEmulator({
     seed: 1,
     zones: ['us-east-1a', 'us-east-1b', 'us-east-1c'].map((name) => ({ name, subnetId: subnetOf(name) })),
@@ -103,8 +106,7 @@ async function startAws(options: AccountOptions, index: string): Promise<AwsEmul
     },
     stacks: {
       ...hooks,
-      parameter: (value, context) =>
-        (hooks.parameter as NonNullable<typeof hooks.parameter>)(withIndex(value), context),
+      parameter: (value, context) => (hooks.parameter as NonNullable<typeof hooks.parameter>)(adapted(value), context),
     },
     faults: {
       isNewAccount: options.hasQuotas ?? true,

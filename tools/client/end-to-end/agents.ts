@@ -6,7 +6,6 @@ import { nextGeneration, type SlotGeneration, slotLabel } from '../../../core/cl
 import { heldUntil, planDrain } from '../../../core/drain/plan.js';
 import type { DrainStep } from '../../../core/drain/steps.js';
 import { longestStopMs } from '../../../core/drain/stop-order.js';
-import { nodeTimings } from '../../../core/node/timings.js';
 import type { LaunchedBy } from '../../../core/slots/launch.js';
 import type { Spec } from '../../../core/spec/spec.js';
 import { readIncidents, readLaunches } from '../incidents/read.js';
@@ -57,19 +56,19 @@ export async function expectOwnDrain(test: TestRun, cluster: string, node: strin
   return { detectedMs: atMs, deadlineMs, leftMs: steps.find(({ step }) => step === 'deregister')?.endedMs ?? atMs };
 }
 
-/** Allows for the clocks of EC2 and the node, and for EC2 giving a launch time in whole seconds. */
+/** Allows for the clocks of this machine and the node. */
 const CLOCK_MARGIN_MS = 2_000;
 
 /**
- * Returns the earliest time at which an interrupted node may rightly leave the load balancer: either its replacement has been
- * healthy for long enough, or the notice allows no longer wait.
+ * Returns the earliest time at which an interrupted node may rightly leave the load balancer.
+ * @param bootingMs the last time at which its replacement was seen not to serve yet
  */
 export function earliestLeaveMs(
-  { policy, gossip, workloads }: Pick<Spec, 'policy' | 'gossip' | 'workloads'>,
+  { policy, workloads }: Pick<Spec, 'policy' | 'workloads'>,
   { detectedMs, deadlineMs }: DrainTimes,
-  replacementLaunchMs: number,
+  bootingMs: number,
 ): number {
   const stopMs = longestStopMs(workloads);
   const limitMs = detectedMs + heldUntil(planDrain(deadlineMs - detectedMs, policy, stopMs), policy, stopMs);
-  return Math.min(limitMs, replacementLaunchMs + nodeTimings(gossip).replacementSettleMs) - CLOCK_MARGIN_MS;
+  return Math.min(limitMs, bootingMs) - CLOCK_MARGIN_MS;
 }

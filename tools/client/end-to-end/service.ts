@@ -165,10 +165,14 @@ async function underLoad(test: TestRun, outputs: Outputs, nodes: readonly OpsNod
   ];
   const folder = shellWord((await onNode(test, sender, start.join('\n'))).trim());
   const startMs = Date.now();
+  const stopWatch = new AbortController();
+  const watch = lastSeenShort(test, victim, AbortSignal.any([test.signal, stopWatch.signal]));
   const complaints = await interrupt(test, webCluster(test), victim.instanceId).catch(async (error: unknown) => {
+    stopWatch.abort();
     await onNode(test, sender, `touch ${folder}/stop`).catch(() => {});
     throw error;
   });
+  stopWatch.abort();
   const needed = Math.ceil((0.8 * RATE * (Date.now() - startMs)) / 1_000);
   const stop = [`cd ${folder} && touch stop || exit`, waitFor('result.json'), 'cat result.json && rm -r "$PWD"'];
   const counts: RequestCounts = JSON.parse(await onNode(test, sender, stop.join('\n')));
@@ -176,7 +180,7 @@ async function underLoad(test: TestRun, outputs: Outputs, nodes: readonly OpsNod
   const { sent, failed, failures } = counts;
   expect(
     failed === 0,
-    `${failed} of ${sent} requests have failed, the first at ${failures[0]?.time}: ${failures[0]?.problem}.${complaints}`,
+    `${failed} of ${sent} requests have failed, the first at ${failures[0]?.time}: ${failures[0]?.problem}. The node may have stopped its container before the load balancer let it go: see web/incidents.jsonl.${complaints}`,
   );
   expect(sent >= needed, `Only ${sent} requests were sent, but ${needed} are needed to cover the interruption.`);
   const drain = await expectOwnDrain(test, webCluster(test), victim.instanceId);
@@ -185,10 +189,28 @@ async function underLoad(test: TestRun, outputs: Outputs, nodes: readonly OpsNod
   test.measure('An interrupted node leaves the load balancer', stayedMs, '53 s, or less after a fast boot');
   await measureBoot(test, node);
   expect(
-    drain.leftMs >= earliestLeaveMs((await test.view(webCluster(test))).spec, drain, node.launchTimeMs),
+    drain.leftMs >= earliestLeaveMs((await test.view(webCluster(test))).spec, drain, await watch),
     `${victim.instanceId} has left the load balancer ${seconds(stayedMs)} after its notice, without waiting for its replacement.`,
   );
   return `All ${sent} requests have succeeded.${complaints}`;
+}
+
+/** Returns the last time at which the nodes beside this one were seen to be too few for the service. */
+async function lastSeenShort(test: TestRun, victim: OpsNode, signal: AbortSignal): Promise<number> {
+  let shortMs = 0;
+  const look = async (): Promise<true | NotYet> => {
+    const askedMs = Date.now();
+    const { nodes } = await test.view(webCluster(test));
+    const others = nodes.filter(
+      ({ node, condition }) => condition === 'serving' && node.instanceId !== victim.instanceId,
+    );
+    if (others.length >= SERVICE_NODES) return true;
+    shortMs = askedMs;
+    return new NotYet('The replacement does not serve.');
+  };
+  // Other checks report a replacement that never serves.
+  await test.until(30, look, signal).catch(() => {});
+  return shortMs;
 }
 
 async function afterCrash(test: TestRun, nodes: readonly OpsNode[]): Promise<string> {

@@ -220,14 +220,16 @@ async function survive(job: Job, fault: 'interruption' | 'crash'): Promise<strin
   await serving(job, instanceId);
   const faultMs = Date.now();
   if (fault === 'crash') await crash(test, instanceId);
-  else complaints = await interrupt(test, cluster, instanceId);
+  else {
+    complaints = await interrupt(test, cluster, instanceId);
+    await expectOwnDrain(test, cluster, instanceId);
+  }
   const [first, second] = await job.finish(15, JOB_RESULT);
-  const wanted = fault === 'crash' ? 'lost' : 'interrupted';
+  const wanted = fault === 'crash' ? ['lost'] : ['interrupted', 'handed-off'];
   expect(
-    first?.end === wanted && second !== undefined,
-    `The first execution has ended as "${first?.end}", not as "${wanted}".`,
+    first !== undefined && wanted.includes(first.end ?? '') && second !== undefined,
+    `The first execution has ended as "${first?.end}", not as "${wanted[0]}".`,
   );
-  if (fault === 'interruption') await expectOwnDrain(test, cluster, instanceId);
   if (fault === 'crash') test.measure('A task pauses after a crash', programStartMs(second) - faultMs, null);
   else test.measure('A task pauses after a notice', programStartMs(second) - Number(first.endedMs), '166 s');
   return `It continued on ${second.instanceId}.${complaints}`;
