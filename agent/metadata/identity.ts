@@ -162,6 +162,9 @@ const quote = (text: string): string => JSON.stringify(text.slice(0, 60));
  * Wraps an IMDS client, so that a tag that IMDS does not have is looked up in the EC2 API instead. EC2 refuses to put
  * tags into the metadata if any of them has a key such as `Cost Center`, which some companies require
  * (lib/node/launch-template.ts).
+ *
+ * EC2 can list a new instance a minute late, so it is not asked for an optional tag if IMDS has had all required ones. This
+ * assumes that IMDS shows the tags of one launch request together.
  */
 export function withInstanceTags<T extends MetadataReader>(
   imds: T,
@@ -173,7 +176,9 @@ export function withInstanceTags<T extends MetadataReader>(
     async get(path: string) {
       const response = await imds.get(path);
       if (response.status !== 404 || !path.startsWith(TAGS_PATH)) return response;
+      const key = path.slice(TAGS_PATH.length);
       if (cachedTags === null) {
+        if (OPTIONAL_TAGS.includes(key)) return response;
         const instanceId = await imds.get('meta-data/instance-id');
         const region = await imds.get('meta-data/placement/region');
         const tags = await readTagsFromEc2(instanceId.body.trim(), region.body.trim());
@@ -181,7 +186,7 @@ export function withInstanceTags<T extends MetadataReader>(
         if (!tags.ok || Object.keys(tags.value).length === 0) return { status: 0, body: '' };
         cachedTags = tags.value;
       }
-      const value = cachedTags[path.slice(TAGS_PATH.length)];
+      const value = cachedTags[key];
       return value === undefined ? response : { status: 200, body: value };
     },
   };

@@ -37,3 +37,13 @@ it('finds the slot of a node whose tags are not in the instance metadata, also i
   });
   expect(asked).toEqual(Array(2).fill('i-0123456789abcdef0 eu-west-1'));
 });
+
+it('does not wait for EC2 if the instance metadata has the tags', async () => {
+  const known = {
+    ...METADATA,
+    ...Object.fromEntries(Object.entries(TAGS).map(([key, value]) => [`meta-data/tags/instance/${key}`, value])),
+  };
+  const imds = { get: async (path: string) => ({ status: path in known ? 200 : 404, body: known[path] ?? '' }) };
+  const reader = withInstanceTags(imds, async () => ({ ok: true, value: {} }));
+  expect(await readIdentity(reader)).toMatchObject({ ok: true, value: { templateVersion: 7, templateDigest: null } });
+});
