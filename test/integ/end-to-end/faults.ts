@@ -59,7 +59,7 @@ export const FAULTS: Readonly<Record<string, Fault>> = {
   'nodes may not store checkpoints': {
     only: 'job',
     plant: (aws) => deny(aws, 'NodeRole', 's3:PutObject', 'arn:aws:s3:::*/tasks/checkpoints/*'),
-    fails: [/^job: .* an interruption/, /^job: .* a crash/],
+    fails: [/^job: .* an interruption/, /^job: .* a crash/, /^job: A draining node/],
     evidence: /s3:PutObject.*checkpoint-failed/,
   },
   'the account has a hidden limit of zero Spot Instances': {
