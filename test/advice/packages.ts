@@ -85,6 +85,18 @@ export const PACKAGES = {
       shell: ACTIVATE,
     },
   ],
+  'build-own-package': [
+    {
+      files: {
+        'main.py': program('from waves._build import result'),
+        'waves/__init__.py': '',
+        'setup.py':
+          'import setuptools\nopen("waves/_build.py", "w").write("result = 42")\nsetuptools.setup(name="waves", packages=["waves"])\n',
+        'requirements.txt': 'six',
+      },
+      plain: 'cp -r . ../copy && cd ../copy && python3 -m venv v && v/bin/pip install -q . && v/bin/python main.py',
+    },
+  ],
   'active-for-program': [
     { prepare: venvWith('cowsay'), shell: ACTIVATE, plain: 'cowsay -t a', command: 'synkti run --local cowsay -t a' },
   ],

@@ -16,6 +16,7 @@ export const REMEDIES = {
   'without-active': "returns to the project's files, which list the missing module",
   'add-imports': 'adds the packages of unlisted modules',
   'add-module': 'adds the package of the missing module',
+  'build-own-package': "installs the project's own package, whose build creates the missing module",
   'add-extra': 'adds the extra or group that has the missing module',
   'all-members': 'installs all members of a uv workspace',
   'export-packages': 'exports the packages of pixi, Pipenv, or PDM',

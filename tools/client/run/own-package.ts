@@ -35,6 +35,7 @@ const VERSION_FILES = [
   'tool.setuptools_scm.version_file',
   'tool.setuptools_scm.write_to',
   'tool.hatch.build.hooks.vcs.version-file',
+  'tool.hatch.build.hooks.version.path',
   'tool.pdm.version.write_to',
 ];
 /** Matches an entry point in setup.py or setup.cfg, such as `fit = tool.cli:main`. */

@@ -94,7 +94,8 @@ const explainFailedInstallation: FailureRule = (failure) => {
     };
   }
   if (python === undefined) {
-    const text = 'List another version, or activate an environment in which the program works.';
+    const text =
+      'List another version. Or first activate an environment in which the program works, and then use that.';
     const canSwitch =
       problem === 'build' && takesPackages(failure) && !wanted.active && wanted.requirements === undefined;
     return canSwitch ? { ...useActive, text } : null;

@@ -7,6 +7,7 @@ import { firstEntries } from '../../files.js';
 import { SYNKTI_MODULE_TEXT } from '../../tasks/reports/missing-module.js';
 import { isFromIndex } from '../dependencies/active.js';
 import { activeEnvironment, providerOf } from '../dependencies/environment.js';
+import { foldersUpToRoot } from '../dependencies/source.js';
 import { adviseOnModule } from '../package-advice.js';
 import { outerFolders } from '../surroundings.js';
 import { textsAt } from '../tables.js';
@@ -42,6 +43,17 @@ export const explainMissingModule: FailureRule = async (failure) => {
     };
   }
   if (name === top) return adviseOnModule(project, wanted, top);
+  const unbuilt = foldersUpToRoot(project).find(
+    ({ own }) => own?.needsBuild && own.roots.some((root) => moduleIn(join(project.root, root), top)),
+  )?.own;
+  const path = unbuilt && project.fromDirectory(unbuilt.folder);
+  if (path && !wanted.with.includes(path)) {
+    return {
+      text: `Your package ${top} has no file for ${name}. If its build creates that file, install the package.`,
+      remedy: 'build-own-package',
+      changes: { with: [...wanted.with, path] },
+    };
+  }
   const text = `The task has ${top}, but not ${name}, so it may have another version than you.`;
   return couldUseActive(failure) ? { text, remedy: 'active-for-submodule', changes: USE_ACTIVE } : { text };
 };

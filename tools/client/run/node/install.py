@@ -66,6 +66,10 @@ CAUSES = {
         "uv cannot read a requirement. If pip can, add: --setup 'pip install -r requirements.txt'"
     ),
 }
+NO_LIBRARY = (
+    r"\S+\.h(pp)?: No such file or directory|cannot find -l\S+|\S+[_-]config (executable )?not found"
+    r"|Can ?not find valid pkg-config name|\S+ was not found in the pkg-config search path"
+)
 PIP_STEPS = ("pip", "retry", "with", "tools")
 INDEX_TABLES = r"\[\[(tool\.uv\.)?index]]|index *= *\["
 
@@ -117,6 +121,12 @@ def explain(steps: dict[str, Any], command: list[str | Path], said: str) -> tupl
     for pattern, cause in CAUSES.items():
         if re.search(pattern, said):
             return cause, {"problem": "index"} if pattern == DOWNLOAD_FAILED else {}
+    if library := re.search(NO_LIBRARY, said):
+        return (
+            f"{package or 'A package'} cannot be built on this node. Its build says: {library[0]}\n"
+            "If that is a library of the system, add its headers with the --system-packages flag of up. With --local,"
+            " install them on this machine."
+        ), {}
     problem = "packages"
     missing = re.search(r"(\S+)\s+was\s+not\s+found\s+in\s+the\s+package\s+registry", said)
     if missing and "PIP_INDEX_URL" not in os.environ:

@@ -1,0 +1,15 @@
+import { execFileSync } from 'node:child_process';
+import { expect, it } from 'vitest';
+import { PYTHON } from '../../../programs.js';
+
+const EXPLAIN = 'import sys, install; print(install.explain({"wayOut": "Use --active."}, [], sys.argv[1])[0])';
+
+it.skipIf(PYTHON === null).each([
+  ['a.c:9:10: fatal error: portaudio.h: No such file or directory', /says: portaudio\.h: No such.*--system-packages/s],
+  ['Error: pg_config executable not found.', /says: pg_config executable not found/],
+  ['fatal error: Python.h: No such file or directory', /Python's headers/],
+  ['ValueError: something else', /cannot be built or installed.*--active/s],
+])('explains a build that has said "%s"', { tags: ['python'] }, (said, expected) => {
+  const cwd = new URL('../../../../tools/client/run/node', import.meta.url);
+  expect(execFileSync(PYTHON ?? '', ['-B', '-c', EXPLAIN, said], { cwd, encoding: 'utf8' })).toMatch(expected);
+});
