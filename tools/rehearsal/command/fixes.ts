@@ -4,7 +4,6 @@ import { leftBehindBy } from '../../client/tasks/download/left-behind.js';
 import { type Difference, isPrinted } from '../same-result/compare.js';
 import { exclusionsOf, isNoResult, namesOf } from '../same-result/differences.js';
 import type { Compared } from '../same-result/facts.js';
-import { LAST_LINE } from '../same-result/results.js';
 import { executionsOf, isEmpty } from '../tasks/own/executions.js';
 import type { OwnTask } from '../tasks/own/facts.js';
 import { PICKLE } from './divergence.js';
@@ -56,7 +55,7 @@ const SAVE_NAME = /checkpoint|ckpt|state|last|resume/i;
  * @param hasStraySteps true if the resumed program has computed other values than the plain run
  */
 export function fixForDifferences(compared: Compared, hasStraySteps: boolean): Fix {
-  const { task, end, different, equal } = compared;
+  const { task, end, different, equal, sameFiles } = compared;
   if (lostFiles(task).length > 0) return keepAllFiles(lostFiles(task), task.checkpoint?.folder);
   if (end !== null) return { text: whatBroke(task) };
   if (different.every(mayBeEqual)) {
@@ -69,8 +68,12 @@ export function fixForDifferences(compared: Compared, hasStraySteps: boolean): F
   const text = whatToCheck(compared);
   // Leaving out everything would prove nothing.
   if (equal === 0 || !different.every(isNoResult)) return { text };
+  if (sameFiles === 0 && different.some(isPrinted))
+    return {
+      text: `${text} If those lines are no result, let the program write its result to a file, and rehearse again.`,
+    };
   // A restart rightly changes a count of the finished work, but a computed number is most likely a result.
-  const isComputed = hasStraySteps || different.some((one) => one.path === LAST_LINE && one.hasChangedFraction);
+  const isComputed = hasStraySteps || different.some((one) => isPrinted(one) && one.hasChangedFraction);
   return isComputed
     ? { text: `${text} If the numbers that differ are no results, don't print them.` }
     : orExclude(text, different);

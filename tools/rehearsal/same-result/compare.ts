@@ -168,10 +168,10 @@ function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
         changed,
         ...(fields.hasChangedFraction && { hasChangedFraction: true as const }),
       };
+      const withTimes = varyingTimes.length > 0 && { hasTimes: true as const };
       if (isWhole && changed.every((selector) => /^line \d+$/.test(selector))) different.push(inFields);
-      else if (field !== null) different.push({ ...inFields, field });
-      else if (unknown.length > 0 || !hasNumber)
-        notComparable.push({ ...difference, unknown, ...(varyingTimes.length > 0 && { hasTimes: true }) });
+      else if (field !== null) different.push({ ...inFields, field, ...withTimes });
+      else if (unknown.length > 0 || !hasNumber) notComparable.push({ ...difference, unknown, ...withTimes });
       else if (before !== null && compareFields([before, was, wasAgain], rules).difference === null) early.push(path);
       else {
         same.push([path, expected]);

@@ -14,7 +14,7 @@ import { MIB } from '../../../core/units.js';
 import { listOutput } from '../../client/tasks/download/remote-files.js';
 import type { OwnTask } from '../tasks/own/facts.js';
 import type { EarlyFiles } from './early-files.js';
-import { countPrintedEarlier } from './trace.js';
+import { countPrintedEarlier, lastVersionOf } from './trace.js';
 
 /** The contents are in a local file whose name is the digest, so equal results of several runs take no more space. */
 export interface Stored {
@@ -137,12 +137,14 @@ export class ResultStore {
   #endingOf(
     { key, checkpoint }: OwnTask,
     log: string,
-    result: string,
+    lastLine: string,
     bytesBeforeEnd: number | null,
     earlierShapes: ReadonlySet<string>,
   ): Ending {
-    const lines = programLines(log);
-    if (checkpoint === null) return { lines: lines.length > 1 ? lines : [], result };
+    const all = programLines(log);
+    if (checkpoint === null) return { lines: all.length > 1 ? all : [], result: lastLine };
+    // A resumed program draws only the rest of its progress bar.
+    const [lines, result] = [all.map(lastVersionOf), lastVersionOf(lastLine)];
     // The first run fixes the count. Endings of different lengths would differ even if the results were equal.
     const ownCount = Math.max(1, programLines(log.slice(bytesBeforeEnd ?? log.length)).length);
     const first = this.#endings.get(key) ?? { lines: lines.slice(-ownCount), result };

@@ -333,9 +333,13 @@ class Runs {
         // A line says more than bytes do. The JSON of `rehearse` keeps naming the first file.
         const changed = inBoth.find(({ expected }) => this.#isCommand && expected?.isText) ?? inBoth[0];
         if (changed?.expected == null || changed.actual === null) return { ...comparison, firstDifference: null };
-        // A field means little if lines have shifted.
-        const hasFields = !isPrinted(changed) && changed.expected.lines === changed.actual.lines;
-        const text = (hasFields && changed.field) || firstDifference(pathOf(changed.expected), pathOf(changed.actual));
+        const { expected, actual, field } = changed;
+        // A field means little if lines have shifted, and the first different line may only have another time.
+        const hasShifted = expected.lines !== actual.lines;
+        const lineCounts = `the number of lines is ${actual.lines} instead of ${expected.lines}`;
+        const text =
+          (!isPrinted(changed) && (hasShifted ? changed.hasTimes && lineCounts : field)) ||
+          firstDifference(pathOf(expected), pathOf(actual));
         return { ...comparison, firstDifference: { path: changed.path, text } };
       });
     return sameResultReport({

@@ -55,9 +55,11 @@ const LATE_SHARE = 0.92;
 
 export const keyOf = ({ kind, path, value }: Sighting): string => `${kind} ${path}\n${value}`;
 
-/** Returns a line without its numbers. Only the last version of a progress bar counts. */
-export const shapeOf = (line: string): string =>
-  (line.trimEnd().split('\r').at(-1) ?? '').replace(NUMBER, '#').replace(/\s+/g, '');
+/** Returns the last version of a line that a program redraws, such as a progress bar. */
+export const lastVersionOf = (line: string): string => line.trimEnd().split('\r').at(-1) ?? '';
+
+/** Returns a line without its numbers. */
+export const shapeOf = (line: string): string => lastVersionOf(line).replace(NUMBER, '#').replace(/\s+/g, '');
 
 /** Groups the lines that have the same words, and the versions of a file. Numbered files count as versions of one. */
 export function seriesOf(sightings: readonly Sighting[]): ReadonlyMap<string, readonly Sighting[]> {

@@ -166,9 +166,16 @@ it('suggests leaving out what a program prints or logs, if something else remain
   expect(judge({ ...MODEL, 'a.log': 'a' }, { ...MODEL, 'a.log': 'b' })).toMatch(/^failed.*"exclude":\["a.log"\]/);
 });
 
-it('does not suggest leaving out a computed number in the last line', () => {
+it('does not suggest leaving out a computed number among the printed lines', () => {
   const ending = (line: string) => ({ ...MODEL, [LAST_LINE]: line });
   expect(judge(ending('mean 201.86'), ending('mean 15.82'))).toMatch(/^unproven.*don't print them\. {} not/);
+  const table = (text: string) => ({ ...MODEL, [LOG]: `q ${text}\ndone\n` });
+  expect(judge(table('0.794'), table('0.746'))).toMatch(/^unproven.*don't print them\. {} not/);
+});
+
+it('does not suggest leaving out the printed lines of a program that writes no file', () => {
+  const printed = (text: string) => ({ [LAST_LINE]: 'row 9', [LOG]: `row ${text}\nrow 9\n` });
+  expect(judge(printed('1'), printed('2'))).toMatch(/^failed.*to a file, and rehearse again\. {} not/);
 });
 
 it('does not pass equal results if the resumed program has computed other steps', () => {

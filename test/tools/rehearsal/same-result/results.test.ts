@@ -23,6 +23,19 @@ it('keeps the notes of the last execution beside its log', async () => {
   expect(readFileSync(join(folder, 'one.1.notes'), 'utf8')).toBe(note);
 });
 
+it('compares only the last version of a line that a resumed program redraws', async () => {
+  const results = new ResultStore(newFolder());
+  const store = { get: async () => null, copy: async () => false } as unknown as QueueStore;
+  const printed = async (bar: string) => {
+    const task = interrupted();
+    const lease = { ...task.lease, output: undefined, tail: `${bar}\r3 of 3\nbest 7\n` };
+    const files = await results.fetch(store, [{ ...task, output: null, lease } as never], () => 0);
+    return [...(files.get(task.key)?.values() ?? [])].map(results.textOf);
+  };
+  expect(await printed('\r1 of 3\r2 of 3')).toEqual(['best 7\n', '3 of 3\nbest 7\n']);
+  expect(await printed('')).toEqual(['best 7\n', '3 of 3\nbest 7\n']);
+});
+
 it('reads the files that an output folder has at a fault, if it exists', () => {
   const folder = newFolder();
   mkdirSync(join(folder, 'a'));
