@@ -27,7 +27,8 @@ export interface MachineOptions {
    */
   readonly image?: ec2.IMachineImage;
   /**
-   * Size of the root volume, which stores data, and also images and models unless the node has a volume for them. It must be at least the size of the AMI.
+   * Size of the root volume, which stores data, and also images and models unless the node has a volume for them.
+   * It must be at least the size of the AMI.
    *
    * @default - 20 GiB; with `capacity.largestTask`, 2 GiB more for each vCPU of the largest instance type; with GPUs
    * 150 GiB, plus the size of the model for a workload with `longRequests`, such as `Workload.vllm`

@@ -225,10 +225,10 @@ async function survive(job: Job, fault: 'interruption' | 'crash'): Promise<strin
     await expectOwnDrain(test, cluster, instanceId);
   }
   const [first, second] = await job.finish(15, JOB_RESULT);
-  const wanted = fault === 'crash' ? ['lost'] : ['interrupted', 'handed-off'];
+  const wanted = fault === 'crash' ? 'lost' : 'interrupted';
   expect(
-    first !== undefined && wanted.includes(first.end ?? '') && second !== undefined,
-    `The first execution has ended as "${first?.end}", not as "${wanted[0]}".`,
+    first?.end === wanted && second !== undefined,
+    `The first execution has ended as "${first?.end}", not as "${wanted}".`,
   );
   if (fault === 'crash') test.measure('A task pauses after a crash', programStartMs(second) - faultMs, null);
   else test.measure('A task pauses after a notice', programStartMs(second) - Number(first.endedMs), '166 s');

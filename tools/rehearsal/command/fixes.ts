@@ -70,12 +70,12 @@ export function fixForDifferences(compared: Compared, hasStraySteps: boolean): F
   if (equal === 0 || !different.every(isNoResult)) return { text };
   if (sameFiles === 0 && different.some(isPrinted))
     return {
-      text: `${text} If those lines are no result, let the program write its result to a file, and rehearse again.`,
+      text: `${text} If those lines are not your result, let the program write its result to a file, and rehearse again.`,
     };
   // A restart rightly changes a count of the finished work, but a computed number is most likely a result.
   const isComputed = hasStraySteps || different.some((one) => isPrinted(one) && one.hasChangedFraction);
   return isComputed
-    ? { text: `${text} If the numbers that differ are no results, don't print them.` }
+    ? { text: `${text} If the numbers that differ are not part of your result, don't print them.` }
     : orExclude(text, different);
 }
 

@@ -7,7 +7,6 @@ import { withoutNumbers } from './fields.js';
 import { type MeasuredTimes, measuredTimesOf } from './measured-times.js';
 import { type Files, LAST_LINE, LOG, type Results, type Stored } from './results.js';
 import { compareFields, type PerRun } from './stable-fields.js';
-import { RECORD } from './trace.js';
 
 export interface Difference {
   readonly path: string;
@@ -131,6 +130,8 @@ interface Versions {
 
 /** A log rightly tells of the restart, so its stable lines are no result. */
 export const LOG_FILE = /\.log$|(^|\/)logs?(\/|\.txt$)/;
+/** wandb starts a new folder in each execution, and its random ID may have no digit. */
+const WANDB_RUN = /(^|\/)wandb\/(offline-)?run-[^/]+\//;
 
 function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
   const { files, first, second = first, atFault, lengthMs, times } = versions;
@@ -181,8 +182,7 @@ function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
           notComparable.push({ ...difference, unknown: roundedTimes, rounded: fields.roundedSelectors });
       }
     } else if (expected?.sha256 !== again?.sha256) notComparable.push(difference);
-    // An experiment tracker starts a new record in each execution.
-    else if (expected === null && (changingNames.has(withoutNumbers(path)) || RECORD.test(path)))
+    else if (expected === null && (changingNames.has(withoutNumbers(path)) || WANDB_RUN.test(path)))
       notComparable.push(difference);
     else if (expected === null || !isEqual) different.push(difference);
     else if (atFault?.get(path)?.sha256 === expected.sha256) early.push(path);

@@ -191,6 +191,7 @@ it('does not pass equal results if the resumed program has computed other steps'
 
 it('accepts the new record that an experiment tracker starts in each execution', () => {
   expect(judge(MODEL, { ...MODEL, 'wandb/offline-run-abcdefgh/run.wandb': '\0' })).toMatch(/^passed/);
+  expect(judge(MODEL, { ...MODEL, 'errors.log': 'a\n' })).toMatch(/^failed.*errors.log is new/);
 });
 
 it('does not pass a changed number only because it is as long as the run', () => {

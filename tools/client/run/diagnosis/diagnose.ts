@@ -95,7 +95,7 @@ const explainFailedInstallation: FailureRule = (failure) => {
   }
   if (python === undefined) {
     const text =
-      'List another version. Or first activate an environment in which the program works, and then use that.';
+      'List another version. Or, if the program works in one of your environments, activate it before you run this command.';
     const canSwitch =
       problem === 'build' && takesPackages(failure) && !wanted.active && wanted.requirements === undefined;
     return canSwitch ? { ...useActive, text } : null;
