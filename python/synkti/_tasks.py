@@ -51,7 +51,7 @@ def submit(
         endpoint: The URL of a running AWS emulator to use instead of AWS.
         local: Use the cluster on this machine, which needs no AWS account.
         **fields: Any task field from docs/task-reference.md in snake case, such as `cpus=4`, `time_limit="2h"`, or
-            `continue_="fit"`. The defaults are those of `synkti submit`, so set `output` if you want to keep files.
+            `continue_="fit"`. The defaults are those of `synkti submit`, so set `output` to keep files without a limit.
     """
     if callable(command):
         raise TypeError("synkti.submit takes a command. For a function, use synkti.Executor().submit.")

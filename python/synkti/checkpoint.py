@@ -47,7 +47,8 @@ _noted: set[str] = set()
 def load(default: Any = None, *, key: object = None) -> Any:
     """Returns the value that this task last saved, or `default` if it has not saved one yet.
 
-    The task's files are as they were at that save. Your script's global variables and random generators are not restored.
+    With `synkti run`, the task's files are as they were at that save, unless you have limited the checkpoint to one
+    directory. Your script's global variables and random generators are not restored.
 
     It raises `RuntimeError` if a second computation of the task loads the state without a key, or if the shell's `>`
     or a pipe would lose lines of a file of results whenever the task resumes.
@@ -69,6 +70,8 @@ def load(default: Any = None, *, key: object = None) -> Any:
 
 def save(value: Any, *, key: object = None) -> None:
     """Pickles `value` so that `load` returns it after an interruption. Pass the same `key` to both.
+
+    The save is atomic: if it fails, the previous value is kept.
 
     It flushes Python's open files, and waits until the node has a snapshot of the task's files. Nothing that this process
     writes afterwards is in that snapshot. If saves are frequent, the node skips some, so that waiting costs at most 10% of
