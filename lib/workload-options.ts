@@ -147,7 +147,7 @@ export interface WorkloadOptions {
    */
   readonly inFlightPath?: string;
   /**
-   * Requests can take longer than a minute, such as streamed answers. The cluster's own load balancer then keeps silent
+   * Requests can take more than 35 s, such as streamed answers. The cluster's own load balancer then keeps silent
    * connections open for 10 minutes, and prefers the node with the fewest open requests. A drain waits for requests as
    * long as an interruption notice allows, minus `stopTimeout`. So use a short `stopTimeout`.
    *

@@ -13,7 +13,8 @@ pytest.importorskip("torch")
 def test_the_manuals_training_has_the_same_loss_after_a_crash(start, run, tmp_path):
     page = (Path(__file__).parents[2] / "docs/checkpoints.md").read_text()
     code = re.search(r"```python\n(import synkti, torch\n.*?)```", page, re.DOTALL)[1]
-    code = code.replace("    optimizer.step()\n", "    optimizer.step()\n    assert str(epoch) not in sys.argv\n")
+    step = "        optimizer.step()\n"
+    code = code.replace(step, f"{step}        assert f'{{epoch}}.{{done}}' not in sys.argv\n")
 
     def task(name):
         (tmp_path / name).mkdir(exist_ok=True)
@@ -22,8 +23,9 @@ def test_the_manuals_training_has_the_same_loss_after_a_crash(start, run, tmp_pa
         return {"SYNKTI_TASK_ID": name, **{f"SYNKTI_{key}": str(tmp_path / file) for key, file in files.items()}}
 
     run(f"import sys\n{code}", **task("plain"))
-    assert "AssertionError" in start(None, "50", **task("crashed")).communicate()[1]
-    run(None, "49", **task("crashed"))
+    # The crash comes in the middle of an epoch, and the next run fails if it repeats a saved batch.
+    assert "AssertionError" in start(None, "6.5", **task("crashed")).communicate()[1]
+    run(None, "6.3", **task("crashed"))
     plain, crashed = (json.loads((tmp_path / f"{name}.json").read_text())["loss"] for name in ("plain", "crashed"))
     assert plain == crashed > 0
 

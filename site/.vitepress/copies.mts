@@ -14,7 +14,8 @@ export function writeCopies(folder: string): void {
     const copy = readFileSync(join(ROOT, page), 'utf8').replace(RELATIVE_LINK, (link, text: string, file: string) => {
       const path = join(dirname(page), file);
       if (isCopied(path) || path.startsWith(`${IMAGES}/`)) return link;
-      return SOURCE_URL ? `[${text}](${SOURCE_URL}/${path})` : `${text} (\`${path}\` in the checkout)`;
+      if (SOURCE_URL) return `[${text}](${SOURCE_URL}/${path})`;
+      return text === path ? `\`${path}\` in the checkout` : `${text} (\`${path}\` in the checkout)`;
     });
     mkdirSync(dirname(join(folder, page)), { recursive: true });
     writeFileSync(join(folder, page), copy);

@@ -33,7 +33,9 @@ export function rewriteLinks(markdown: MarkdownRenderer): void {
       } else {
         const close = inline.find(({ type }, other) => other > index && type === 'link_close');
         Object.assign(link, { type: 'html_inline', content: '' });
-        Object.assign(close ?? {}, { type: 'html_inline', content: ` (<code>${path}</code> in the checkout)` });
+        const place =
+          inline[index + 1]?.content === path ? ' in the checkout' : ` (<code>${path}</code> in the checkout)`;
+        Object.assign(close ?? {}, { type: 'html_inline', content: place });
       }
     }
   });
