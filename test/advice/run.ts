@@ -19,7 +19,7 @@ const GIT_SETTINGS = '[user]\nname = a\nemail = a@example.com\n[protocol "file"]
 /** Returns the commands that follow the last advice of this kind. Each block of them comes after a line with a colon. */
 function suggestedCommands(said: string, remedy: string, { pastes }: Scenario): string[] {
   const rest = said.slice(said.lastIndexOf(`remedy ${remedy}\n`));
-  const blocks = [...rest.matchAll(/:\n((?: {2}[a-z(].*\n)+)/g)].map(([, block = '']) => block.trim().split(/\n +/));
+  const blocks = [...rest.matchAll(/:\n((?: {2,4}[a-z(].*\n)+)/g)].map(([, block = '']) => block.trim().split(/\n +/));
   if (pastes !== undefined) return [...new Set(blocks.flat().filter((line) => pastes.test(line)))];
   return blocks.findLast(([line]) => line?.startsWith('synkti run')) ?? blocks[0] ?? [];
 }
