@@ -206,6 +206,7 @@ export function* reconcile(snapshot: ClusterSnapshot, options: ActionOptions): S
   const refused = yield* findRefusedRollbacks(snapshot, release ?? null, (yield* now()).wallMs);
   const failures = [...repairs.failures, ...cleanup.failures];
   if (statusChecks?.ok === false) failures.push({ op: 'findImpaired', error: statusChecks.error });
+  if (!orphans.ok) failures.push({ op: 'findOrphans', error: orphans.error });
   return {
     ...plan,
     release,

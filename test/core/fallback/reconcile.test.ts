@@ -27,13 +27,11 @@ const duplicate = (attempt: number, launchedMs: number): NodeView => ({
   slotLaunch: slotLaunchOf(0, 1, attempt),
 });
 
-/** Runs the reconciler with this result of the status checks. */
-function reconcileWith(checks: AnyOutcome, nodes: readonly NodeView[]) {
+/** Runs the reconciler with this result of one call, by default of the status checks. */
+function reconcileWith(outcome: AnyOutcome, nodes: readonly NodeView[], call = 'findImpaired') {
   const options = { untilMs: monoMs(60_000), configRetryMs: 0, drainDocument: null };
   const seen = { spec: specOf(), specChangedMs: wallMs(0), nodes };
-  return play(reconcile(seen, options), ({ op }) =>
-    op === 'findImpaired' ? checks : ok(op === 'readRelease' ? null : []),
-  );
+  return play(reconcile(seen, options), ({ op }) => (op === call ? outcome : ok(op === 'readRelease' ? null : [])));
 }
 
 describe('status checks', () => {
@@ -52,6 +50,12 @@ describe('status checks', () => {
 });
 
 describe('the reconciler', () => {
+  it('reports that it may not look for leftover volumes, which would otherwise cost money unnoticed', () => {
+    const { results } = reconcileWith(failure('configuration'), well, 'findOrphans').result;
+    expect(results.failures).toMatchObject([{ op: 'findOrphans' }]);
+    expect(assess(results).errorCounts.configuration).toBe(1);
+  });
+
   it('counts a slot as serving unless its agent or the load balancer finds the node unhealthy', () => {
     const targets = [
       { instanceId: 'i-1-1', port: 80, healthy: false },
