@@ -81,7 +81,7 @@ export const FILES = {
   'send-likely-input': [
     {
       files: {
-        'main.py': program('import glob\nresult = glob.glob("*ata/*")[0]  # data'),
+        'main.py': program(`import glob\nresult = glob.glob(${hidden('data/*')})[0]  # data`),
         '.gitignore': 'data/',
         'data/n': '7',
       },
@@ -164,6 +164,7 @@ export const FILES = {
     {
       files: { 'main.py': variable(hidden('API_TOKEN')) },
       shell: 'export API_TOKEN=sesame; exec < <(printf sesame)',
+      command: 'synkti run --local main.py < /dev/null',
       pastes: /secrets set/,
       result: 'synkti run --local --secret API_TOKEN main.py < /dev/null',
     },
