@@ -22,8 +22,10 @@ export const joinRaw = (folder: string | Buffer, rawPath: string): Buffer =>
 
 /** Sets the modification time of an entry itself, also if that is a link. */
 export function setTime(path: string | Buffer, modifiedUs: number): void {
-  // Node.js cuts a time off after its microseconds, and accepts one before 1970 only as text.
-  const seconds = String((modifiedUs < 0 ? modifiedUs : modifiedUs + 0.5) / 1e6);
+  // The division can round down into the previous microsecond, unless the time is a whole second. Node.js accepts a time
+  // before 1970 only as text.
+  const needsMargin = modifiedUs > 0 && modifiedUs % 1e6 !== 0;
+  const seconds = String((needsMargin ? modifiedUs + 0.5 : modifiedUs) / 1e6);
   lutimesSync(path, seconds, seconds);
 }
 
