@@ -229,7 +229,11 @@ async function afterCrash(test: TestRun, nodes: readonly OpsNode[]): Promise<str
 }
 
 async function crashAndWait(test: TestRun, victim: OpsNode) {
-  // The events about the slot's former node are still in their queue, and would make the function fill the slot first.
+  // The events about the slot's former node would make the function fill the slot first. Its last one follows its termination.
+  await test.until(10, async () => {
+    const ending = (await test.view(webCluster(test))).nodes.find(({ node }) => node.state === 'shutting-down');
+    return ending === undefined || new NotYet(`${ending.node.instanceId} is still shutting down.`);
+  });
   await pause(((await isRehearsal(test.session)) ? 25 : 120) * SECOND_MS, test.signal);
   test.signal.throwIfAborted();
   const crashedMs = Date.now();
