@@ -112,14 +112,15 @@ const STORIES: Readonly<Record<string, (folder: StoryFolder) => void>> = {
   locks({ write, expect }) {
     expect('echo six==1.14.0 | uv pip compile -q - -o pylock.toml && run show.py six', /has 1.14.0/);
     write({ Pipfile: '[packages]\nsix = "==1.15.0"' });
-    // Releases of PDM break with later versions of their own dependencies.
-    const uvx = '"$HOME"/../tools/bin/uvx --exclude-newer 2025-09-01';
+    // Releases of PDM break with later versions of their own dependencies, but a Pipenv of that age fails on Python 3.15.
+    const uvx = (tool: string): string =>
+      `"$HOME"/../tools/bin/uvx --exclude-newer ${tool === 'pdm' ? '2025-09-01' : '2027-01-09'} ${tool}`;
     const follow = (first: string): string =>
-      expect(`${first} && run --dry-run show.py`, /your\s+command:\s+(.*)/).replace(/\b(pipenv|pdm) /g, `${uvx} $1 `);
+      expect(`${first} && run --dry-run show.py`, /your\s+command:\s+(.*)/).replace(/\b(pipenv|pdm)(?= )/g, uvx);
     expect(`${follow('rm pylock.toml')} && run show.py six`, /has 1.15.0/);
     write({ 'pyproject.toml': project('fit', 'dependencies = ["six==1.16.0"]') });
     expect(
-      `${follow(`rm Pipfile* requirements.txt && ${uvx} pdm lock`)} && run show.py six`,
+      `${follow(`rm Pipfile* requirements.txt && ${uvx('pdm')} lock`)} && run show.py six`,
       /from requirements.txt.*has 1.16.0/s,
     );
     write({ 'pyproject.toml': project('fit', `${LISTS}\n[tool.poetry.group.plots]\noptional = true`) });
