@@ -17,7 +17,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-LIBRARIES = ["py-rattler==0.30.0", "pyyaml>=6,<7"]
+LIBRARIES = ["py-rattler==0.30.2", "pyyaml>=6,<7"]
 THE_PROJECT = re.compile(r"((-e|--editable)\s+)?\./?(\[.*\])?")
 
 

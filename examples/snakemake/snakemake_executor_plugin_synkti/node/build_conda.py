@@ -13,7 +13,7 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 TARGET = Path(os.environ["VIRTUAL_ENV"], "snakemake")
-RATTLER = "py-rattler==0.30.0"
+RATTLER = "py-rattler==0.30.2"
 
 
 async def install_conda(scratch):

@@ -30,7 +30,7 @@ from pins import DOWNLOAD_FAILED, UNREACHABLE, InstallError, Pins  # noqa: E402
 # that file is compared with those of earlier tasks, and settings that a project has always had do not make it other work.
 UV_CONFIG = "{}"
 TOOLS = ["uv==0.14.0", "packaging>=24"]
-RATTLER = "py-rattler>=0.22,<=0.30.0"
+RATTLER = "py-rattler>=0.22,<=0.30.2"
 POETRY = ["--from", "poetry>=2.2,<3", "--with", "poetry-plugin-export>=1.9,<2", "poetry"]
 # uv does not read the settings of pip, and would go past a company's mirror.
 PIP_SETTINGS = {
