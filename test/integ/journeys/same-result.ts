@@ -52,7 +52,6 @@ interface Compared {
   readonly tested: boolean;
   readonly different: readonly string[];
   readonly notComparable: readonly string[];
-  readonly firstDifference: { readonly text: string } | null;
 }
 
 function rehearse(user: User, tasks: readonly object[]) {
@@ -84,7 +83,7 @@ await journey(async (user) => {
     check(forgets?.different.join() === 'model.bin,sum.txt', `the ${fault} shows a lost sum`, wrong.text);
     check(wrong.find(fault, 'misprints')?.different.join() === '(log)', 'also if it is only printed', wrong.text);
   }
-  const difference = wrong.find('crash', 'make')?.firstDifference?.text ?? '';
-  check(/^line 1 is "\d+" instead of "12"$/.test(difference), 'the crash shows the half-written file', wrong.text);
+  const halfWritten = /make\.1: the program failed, .{0,150} left these files half written, .{0,50}"lines\.txt"/;
+  check(halfWritten.test(wrong.text.replace(/\s+/g, ' ')), 'the crash shows the half-written file', wrong.text);
   check(wrong.passed === false, 'the rehearsal of the wrong tasks fails', wrong.text);
 });
