@@ -10,7 +10,7 @@ import {
 } from 'aws-cdk-lib';
 import * as synkti from 'synkti';
 import {
-  AnswerRelay, LoadBalancing, ModelWeights, Scaling, StopWhen, SynktiCluster, SynktiSubmitTask, Workload,
+  AnswerRelay, FileSource, LoadBalancing, ModelWeights, Scaling, StopWhen, SynktiCluster, SynktiSubmitTask, Workload,
 } from 'synkti';
 
 declare const app: cdk.App, stack: Stack, vpc: ec2.Vpc, cluster: SynktiCluster, workload: Workload, image: string;
