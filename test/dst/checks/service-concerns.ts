@@ -108,17 +108,21 @@ function* extraNodes(situation: Situation): Iterable<Concern> {
     if (isPressed && inSlot.some(({ record }) => record.lifecycle === 'on-demand')) continue;
     const hasSpotSuccessor = inSlot.at(-1)?.record.lifecycle === 'spot';
     // In a mere return to Spot, a task that requires On-Demand makes the successor leave.
-    const mayStay = (node: Node): boolean =>
-      node.record.lifecycle === 'on-demand' &&
-      world.checks.onDemand.isKeptForTask(node) &&
-      (node.wasUnwanted || world.checks.wasHarmed(node) || runsDeadlineTask(world, node));
-    if (hasSpotSuccessor && inSlot.some(mayStay)) continue;
+    const kept = inSlot.filter(
+      (node) => hasSpotSuccessor && node.record.lifecycle === 'on-demand' && world.checks.onDemand.isKeptForTask(node),
+    );
+    if (kept.some((node) => node.wasUnwanted || world.checks.wasHarmed(node) || runsDeadlineTask(world, node)))
+      continue;
     if (inSlot.length > 1) {
       const serves = inSlot.some(({ machine }) => machine?.isServing);
       const text = `${names(inSlot)} share a slot`;
       // Without repairs, a node that has fallen ill stays for inspection.
       const isKept = !world.spec.policy.repair && inSlot.some((node) => node.isIll && hasStarted(node));
-      const causes = [...(serves && !isKept ? [] : troubleIn(situation, [slot])), ...askedForWait(world, inSlot)];
+      // Such a node must send its successor away, even if it seemed free when that was launched.
+      const isMereReturn =
+        kept.length > 0 && inSlot.every((one) => one.launchedBy !== 'operator' && one.lastIllMs === null);
+      const waits = isMereReturn ? [] : askedForWait(world, inSlot);
+      const causes = [...(serves && !isKept ? [] : troubleIn(situation, [slot])), ...waits];
       // A standby node stays for `atRiskMs`, and that period can be extended once.
       const isWarned = inSlot.some(({ record }) => record.rebalanceNoticeMs !== null);
       const standbyMs = isWarned && world.spec.policy.rebalance === 'standby' ? 2 * world.spec.policy.atRiskMs : 0;
