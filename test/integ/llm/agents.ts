@@ -15,12 +15,10 @@ async function converse(id: number): Promise<string[]> {
   const nodes: string[] = [];
   // A penalty keeps an answer from continuing, so these show that drains wait for direct requests.
   const kind = [{ stream: true }, { stream: true, presence_penalty: 1 }, { presence_penalty: 1 }][id % 3];
+  const messages = [{ role: 'user', content: `Task ${id}` }];
   while (!isOver) {
-    const later = [
-      { role: 'assistant', content: 'Yes.' },
-      { role: 'user', content: `Turn ${nodes.length}` },
-    ];
-    const messages = [{ role: 'user', content: `Task ${id}` }, ...later];
+    // As in a real chat, each request begins with the one before. That is how a relay knows the conversation.
+    messages.push({ role: 'assistant', content: 'Yes.' }, { role: 'user', content: `Turn ${nodes.length}` });
     const body = JSON.stringify({ messages, user: String(id), max_tokens: 20, ignore_eos: true, ...kind });
     const response = await fetch(url, { method: 'POST', body });
     assert.match(await response.text(), /"finish_reason":"length"/);
