@@ -151,7 +151,15 @@ export const PACKAGES = {
       ...PYTHON_310,
     },
   ],
-  'python-with-wheels': [{ files: { 'main.py': PYTHON, 'requirements.txt': OLD_WHEEL }, ...PYTHON_310 }],
+  'python-with-wheels': [
+    { files: { 'main.py': PYTHON, 'requirements.txt': OLD_WHEEL }, ...PYTHON_310 },
+    // The last builds of this release are for Python 3.10.
+    {
+      files: { 'main.py': PYTHON },
+      command: 'synkti run --local --with conda:markupsafe=2.0.1 main.py',
+      ...PYTHON_310,
+    },
+  ],
   'add-language': [
     {
       files: {

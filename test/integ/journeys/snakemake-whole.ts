@@ -55,7 +55,8 @@ export async function runWholeWorkflows(user: User): Promise<void> {
   const aws = (code: string): string => user.shell(`python -c "import boto3; ${code}"`);
   aws("boto3.client('s3').put_object(Bucket='lab-files', Key='genome/letters', Body='a\\tb\\n')");
 
-  const setup = "--with conda:conda --with snakemake==9.27.2 --env REVERSE='datamash reverse'";
+  // Emulated nodes have this machine's Python, for which conda may have no build yet.
+  const setup = "--with conda:python=3.14 --with conda:conda --with snakemake==9.27.2 --env REVERSE='datamash reverse'";
   const saves = '--checkpoint-interval 10s';
   const node = await start(user, 'notice', `${setup} ${saves}`, 'python3 resume.py --cores 2 --sdm conda');
   const files = await savedFiles(user, 'notice');

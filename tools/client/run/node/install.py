@@ -287,6 +287,18 @@ async def solve_conda(conda: dict[str, Any], constraints: list[str]) -> Any:
                 raise
 
 
+def python_with_builds(conda: dict[str, Any]) -> str | None:
+    """Returns another version of Python with which conda's packages can be installed, if only the node's version is in the way."""
+    if not conda.get("keepsPython"):
+        return None
+    try:
+        records = asyncio.run(solve_conda({**conda, "keepsPython": False}, ["python>=3.10"]))
+    except Exception:
+        return None
+    version = next(".".join(str(one.version).split(".")[:2]) for one in records if one.name.normalized == "python")
+    return None if version == f"{sys.version_info[0]}.{sys.version_info[1]}" else version
+
+
 async def install_conda(conda: dict[str, Any], prefix: Path, pins: Pins) -> None:
     import rattler
 
@@ -347,6 +359,12 @@ def install(steps: dict[str, Any], prefix: Path, scratch: Path, pins: Pins) -> N
             text = f"Cannot install the packages of conda: {str(error).strip()}"
             if re.search(DOWNLOAD_FAILED, str(error)):
                 give_up(prefix, f"{text}\nThe installation failed. {UNREACHABLE}", {"problem": "index"})
+            if other := python_with_builds(steps["conda"]):
+                text = (
+                    f"conda has no builds of these packages for the node's Python, but for {other}.\n"
+                    f"To get Python {other} for this task, add: --with conda:python={other}"
+                )
+                give_up(prefix, text, {"problem": "packages", "python": other})
             give_up(prefix, f"{text}\n{steps['wayOut']}", {"problem": "packages"})
     if (prefix / "conda-meta").is_dir():
         os.environ["CONDA_PREFIX"] = os.environ.pop("VIRTUAL_ENV")
