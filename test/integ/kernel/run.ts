@@ -32,7 +32,10 @@ await journey(async (user) => {
   const cloud = await deployCluster(user);
   // A synchronous command would stop the emulator, which runs in this process.
   const synkti: Synkti = (args) => user.start(`${process.execPath} ${ROOT}/dist/synkti.mjs ${args}`).ended;
-  const late = setTimeout(() => void synkti('tasks cancel guards overwrite greedy modest'), LONGEST_MS);
+  const late = setTimeout(
+    () => void synkti('tasks cancel --ignore-unknown guards overwrite greedy modest'),
+    LONGEST_MS,
+  );
   try {
     await checkGuards(synkti);
     await checkReflinks(synkti, user);
