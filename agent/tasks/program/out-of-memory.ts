@@ -85,6 +85,8 @@ export class MemoryWatch {
   readonly #machine: MachineMemory;
   #kills: number;
   #killSeenMs = Number.NEGATIVE_INFINITY;
+  /** The last sample before that kill. A later one can see the process while the kernel frees its memory. */
+  #useBeforeKill: MemoryUse | undefined;
   #pids: readonly number[] = [];
   /** The score that each process was last given. A process that refuses it does not get it again. */
   #written = new Map<number, number>();
@@ -122,13 +124,13 @@ export class MemoryWatch {
    * the program.
    */
   async close<Exit extends ExitStatus>(exit: Exit): Promise<Exit> {
-    const use = this.#machine.uses.get(this);
     const wasKilled = exit.signal === 'SIGKILL' || exit.exitCode === SIGKILL_EXIT_CODE;
     if (exit.exitCode !== 0) this.#noteKill();
     this.#isClosed = true;
     this.#machine.uses.delete(this);
     await this.#writing;
     if (!wasKilled || performance.now() - this.#killSeenMs > KILL_TO_EXIT_MS) return exit;
+    const use = this.#useBeforeKill;
     const advice = use === undefined || use.usedMiB <= use.requestMiB ? '' : `. ${describeExcess(use)}`;
     const problem = `the node ran out of memory, and the kernel ended the task with SIGKILL${advice}`;
     return { ...exit, problem, cause: 'out of memory' };
@@ -144,6 +146,7 @@ export class MemoryWatch {
     this.#kills = this.#machine.countKills();
     if (this.#kills === killsBefore) return;
     this.#killSeenMs = performance.now();
+    this.#useBeforeKill = use;
     if (use === undefined || use !== furthestAbove([...uses.values()])) return;
     const isGone = (pid: number): boolean => {
       const stat = processStat(pid);

@@ -92,6 +92,16 @@ it('tells only the task that is furthest above its request why it has lost a pro
   expect([exit?.problem, machine.uses.size]).toEqual([expect.stringMatching(advice), 2]);
 });
 
+it('reports the use before the kill, although a later sample sees the dying process', async () => {
+  const machine = newMachine();
+  const task = watch(machine, 1_024).watch;
+  await task.onSample({ pids: [], usedMiB: 3_072, largestMiB: 3_072 });
+  machine.kills++;
+  await task.onSample({ pids: [], usedMiB: 0, largestMiB: 0 });
+  const { problem } = await task.close({ exitCode: null, signal: 'SIGKILL', problem: null as string | null });
+  expect(problem).toMatch(/last used 3(\.0+)? GiB.*Raise it with --memory/);
+});
+
 it('counts neither a setup nor a program that has ended among the tasks that share the memory', async () => {
   const machine = newMachine();
   const setup = new MemoryWatch({ requestMiB: undefined, user: null, note: () => {} }, machine);
