@@ -287,9 +287,11 @@ async def solve_conda(conda: dict[str, Any], constraints: list[str]) -> Any:
                 raise
 
 
-def python_with_builds(conda: dict[str, Any]) -> str | None:
+def python_with_builds(conda: dict[str, Any], error: Exception) -> str | None:
     """Returns another version of Python with which conda's packages can be installed, if only the node's version is in the way."""
-    if not conda.get("keepsPython"):
+    from rattler.exceptions import SolverError
+
+    if not (conda.get("keepsPython") and isinstance(error, SolverError)):
         return None
     try:
         records = asyncio.run(solve_conda({**conda, "keepsPython": False}, ["python>=3.10"]))
@@ -359,9 +361,9 @@ def install(steps: dict[str, Any], prefix: Path, scratch: Path, pins: Pins) -> N
             text = f"Cannot install the packages of conda: {str(error).strip()}"
             if re.search(DOWNLOAD_FAILED, str(error)):
                 give_up(prefix, f"{text}\nThe installation failed. {UNREACHABLE}", {"problem": "index"})
-            if other := python_with_builds(steps["conda"]):
+            if other := python_with_builds(steps["conda"], error):
                 text = (
-                    f"conda has no builds of these packages for the node's Python, but for {other}.\n"
+                    f"These conda packages can't be installed with the node's Python, but they can with {other}.\n"
                     f"To get Python {other} for this task, add: --with conda:python={other}"
                 )
                 give_up(prefix, text, {"problem": "packages", "python": other})
