@@ -4,6 +4,7 @@
  */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
+import type { OwnTask } from '../tasks/own/facts.js';
 import type { TaskRun } from '../tasks/task-run.js';
 
 /** The end is this share of the running time. A late fault can fall into it: see `countPrintedEarlier` in trace.ts. */
@@ -35,14 +36,18 @@ export class EndingWatch {
   }
 
   /** Returns how many bytes the log had before the end began. Null: that is unknown. */
-  bytesBeforeEnd(key: string): number | null {
+  bytesBeforeEnd({ key, lease, events }: OwnTask): number | null {
     const sizes = this.#sizes.get(key) ?? [];
     const [first] = sizes;
-    const endedMs = this.#tasks.stored(key)?.lease?.attempts.at(-1)?.endedMs ?? null;
+    // The lease ends only after the uploads, which can take longer than the program.
+    const exit = events.find(
+      ({ code, fencingToken }) => code === 'task-exited' && fencingToken === lease?.fencingToken,
+    );
+
     // A log shrinks when the node rotates it.
     const hasShrunk = sizes.some(({ bytes }, index) => bytes < (sizes[index - 1]?.bytes ?? 0));
-    if (first === undefined || endedMs === null || hasShrunk) return null;
-    const fromMs = endedMs - END_SHARE * (endedMs - first.atMs);
+    if (first === undefined || exit === undefined || hasShrunk) return null;
+    const fromMs = exit.atMs - END_SHARE * (exit.atMs - first.atMs);
     return sizes.findLast(({ atMs }) => atMs <= fromMs)?.bytes ?? null;
   }
 }

@@ -79,7 +79,7 @@ export class ResultStore {
   async fetch(
     store: QueueStore,
     tasks: readonly OwnTask[],
-    bytesBeforeEnd: (key: string) => number | null,
+    bytesBeforeEnd: (task: OwnTask) => number | null,
     earlierShapes: ReadonlySet<string> = new Set(),
   ): Promise<ReadonlyMap<string, Files>> {
     const results = new Map<string, Files>();
@@ -99,7 +99,7 @@ export class ResultStore {
             task,
             await readLog(store, lease, printedTail(lease)),
             ownResult,
-            bytesBeforeEnd(key),
+            bytesBeforeEnd(task),
             earlierShapes,
           )
         : { lines: [], result: ownResult };

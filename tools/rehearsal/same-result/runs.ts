@@ -258,7 +258,7 @@ class Runs {
           const results = {
             tasks: own,
             early: faults?.early,
-            files: await this.#store.fetch(store, own, (key) => endings.bytesBeforeEnd(key), earlierShapes),
+            files: await this.#store.fetch(store, own, (task) => endings.bytesBeforeEnd(task), earlierShapes),
           };
           this.#results.set(kind, results);
           const lease = kind === 'plain' || kind === 'undisturbed' ? own[0]?.lease : null;
