@@ -49,11 +49,12 @@ install_python_packages() {
 # An S3 server by other authors.
 install_minio() { micromamba create --yes --prefix "$temp/minio" --channel conda-forge minio-server=2025.01.20.14.49.07; }
 
-# The server of llama.cpp and a small model. No package registry has the model, so its test is skipped without it.
+# The server of llama.cpp, and a small model from Hugging Face. Without the model, their tests would be skipped.
 install_llama() {
   micromamba create --yes --prefix "$temp/llama" --channel conda-forge llama.cpp=9222
   python3 -m pip install --quiet gguf huggingface_hub
-  timeout 600 python3 test/agent/relay/model.py || echo 'The model cannot be downloaded.'
+    # Mirrors recommend a timeout of decades, which overflows in the library's HTTP client.
+  HF_HUB_ETAG_TIMEOUT=600 timeout 600 python3 test/agent/relay/model.py
 }
 
 # PyTorch for the CPU. The one on PyPI brings gigabytes of GPU libraries.
