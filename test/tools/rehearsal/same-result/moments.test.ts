@@ -8,7 +8,7 @@ import {
   withEarlyFault,
 } from '../../../../tools/rehearsal/same-result/moments.js';
 import { ownTaskFindings } from '../../../../tools/rehearsal/tasks/own/checks.js';
-import { factsWith } from '../tasks/own-facts.js';
+import { event, factsWith } from '../tasks/own-facts.js';
 import { undisturbed } from './tasks.js';
 
 const NOTICE = { minMs: 6_000, maxMs: 120_000 };
@@ -32,6 +32,11 @@ describe('the moments of the faults', () => {
       'an early notice if the node could let it finish',
       momentsOf(8_000, { lowestProgress: new Map([[1, 0]]) }),
       [[2_000], [3_520]],
+    ],
+    [
+      'within the program, however long its last upload takes',
+      momentsOf(100_000, { events: [event(0, 1, 'task-started'), event(20_000, 1, 'task-exited')] }),
+      [[8_800], [12_200]],
     ],
     ['none for a task that no fault can reach', momentsOf(300), [undefined, undefined]],
     ['none for a task that has not run', momentsOf(20_000, { lease: null }), [undefined, undefined]],

@@ -13,7 +13,7 @@ export interface OwnExecution {
   readonly exitCode: number | null;
   /** When its program started. */
   readonly startedMs: number;
-  /** Time from the start of the program until it was asked to stop, or until it ended. */
+  /** Time from the start of the program until it was asked to stop, or until it ended. It excludes the last uploads. */
   readonly workedMs: number;
   /** Computing time that the next execution had to repeat, according to the lease. It excludes the setup. */
   readonly redoneMs: number;
@@ -152,7 +152,7 @@ export function executionsOf(task: OwnTask, notices: readonly Notice[]): OwnExec
         end,
         exitCode,
         startedMs,
-        workedMs: Math.max(0, (stop?.signaledMs ?? endedMs) - startedMs),
+        workedMs: Math.max(0, (stop?.signaledMs ?? last('task-exited')?.atMs ?? endedMs) - startedMs),
         redoneMs: Math.max(0, redoneMs - preparedMs),
         restored: restored ?? null,
         isFallback: last('task-run')?.fields.fallback === true,
