@@ -2,7 +2,7 @@
 
 import { leftBehindBy } from '../../client/tasks/download/left-behind.js';
 import { type Difference, isPrinted } from '../same-result/compare.js';
-import { exclusionsOf, isNoResult, namesOf } from '../same-result/differences.js';
+import { exclusionsOf, namesOf, whyToKeep } from '../same-result/differences.js';
 import type { Compared } from '../same-result/facts.js';
 import { executionsOf, isEmpty } from '../tasks/own/executions.js';
 import type { OwnTask } from '../tasks/own/facts.js';
@@ -55,7 +55,7 @@ const SAVE_NAME = /checkpoint|ckpt|state|last|resume/i;
  * @param hasStraySteps true if the resumed program has computed other values than the plain run
  */
 export function fixForDifferences(compared: Compared, hasStraySteps: boolean): Fix {
-  const { task, end, different, equal, sameFiles } = compared;
+  const { task, end, different, equal } = compared;
   if (lostFiles(task).length > 0) return keepAllFiles(lostFiles(task), task.checkpoint?.folder);
   if (end !== null) return { text: whatBroke(task) };
   if (different.every(mayBeEqual)) {
@@ -66,15 +66,13 @@ export function fixForDifferences(compared: Compared, hasStraySteps: boolean): F
       : { text: `${text} If they are equal, the program resumes correctly.` };
   }
   const text = whatToCheck(compared);
-  // Leaving out everything would prove nothing.
-  if (equal === 0 || !different.every(isNoResult)) return { text };
-  if (sameFiles === 0 && different.some(isPrinted))
+  const reason = whyToKeep(compared);
+  if (reason === 'result') return { text };
+  if (reason === 'only-printed')
     return {
       text: `${text} If those lines are not your result, let the program write its result to a file, and rehearse again.`,
     };
-  // A restart rightly changes a count of the finished work, but a computed number is most likely a result.
-  const isComputed = hasStraySteps || different.some((one) => isPrinted(one) && one.hasChangedFraction);
-  return isComputed
+  return reason === 'computed' || hasStraySteps
     ? { text: `${text} If the numbers that differ are not part of your result, don't print them.` }
     : orExclude(text, different);
 }

@@ -62,8 +62,15 @@ export const exclusionsOf = ({ path, changed = [] }: Difference): string[] =>
     ? [exclusionOf(path)]
     : changed.map((field) => exclusionOf(path, field));
 
+const isLog = (one: Difference): boolean => isPrinted(one) || LOG_FILE.test(one.path);
+
 /**
- * True if we may suggest leaving out something on which the plain runs agree. A program rightly tells of its restart in
- * what it prints and logs. Without any other file, a rehearsal could pass although the result is wrong.
+ * Returns why we must not suggest leaving out a run's differences, or null if we may. A program rightly tells of its restart
+ * in what it prints and logs. Without anything else, a rehearsal could pass although the result is wrong.
  */
-export const isNoResult = (one: Difference): boolean => isPrinted(one) || LOG_FILE.test(one.path);
+export function whyToKeep({ different, equal, sameFiles }: Compared): 'result' | 'only-printed' | 'computed' | null {
+  if (equal === 0 || !different.every(isLog)) return 'result';
+  if (sameFiles === 0 && different.some(isPrinted)) return 'only-printed';
+  // A restart rightly changes a count of the finished work, but a computed number is most likely a result.
+  return different.some((one) => isPrinted(one) && one.hasChangedFraction) ? 'computed' : null;
+}

@@ -17,7 +17,7 @@ import { executionLines, ownTaskNotes } from '../tasks/own/report.js';
 import { tasksJson } from '../tasks/report.js';
 import { gapName, sameResultChecks, untestedLines, VARYING_ADVICE } from './checks.js';
 import { type Difference, hasDifference, isPrinted, withoutEvidence } from './compare.js';
-import { exclusionsOf, isNoResult } from './differences.js';
+import { exclusionsOf, whyToKeep } from './differences.js';
 import {
   type Compared,
   FAULTS,
@@ -145,12 +145,15 @@ function textOf(facts: SameResultFacts): string {
   ].join('\n');
 }
 
-/** The flags are not wrapped, so that they can be copied. */
+/** The flags are not wrapped, so that they can be copied. They apply to all tasks, so they must hide the result of none. */
 function exclusionLines({ comparisons }: SameResultFacts): string[] {
-  const all = Object.values(comparisons)
+  const differing = Object.values(comparisons)
     .flat()
-    .flatMap(({ different }) => different.filter(isNoResult));
+    .filter(({ different }) => different.length > 0);
+  if (differing.some((one) => whyToKeep(one) !== null)) return [];
+  const all = differing.flatMap(({ different }) => different);
   const patterns = [...new Set(all.flatMap(exclusionsOf))].slice(0, MAX_EXCLUSIONS);
+
   const flags = patterns.map((pattern) => `  --exclude ${printable(shellWord(pattern))}`);
   return flags.length === 0 ? [] : ['If what a task prints or logs is no part of your result, leave it out:', ...flags];
 }
@@ -171,6 +174,11 @@ const onlyPrinting = ({ comparisons: { notice, crash } }: SameResultFacts): stri
   ),
 ];
 
+const printedPart = ({ comparisons: { notice, crash } }: SameResultFacts): { name: string; verb: string } =>
+  [...notice, ...crash].some(({ excluded }) => excluded.includes(LOG))
+    ? { name: 'the last line', verb: 'was' }
+    : { name: 'the last printed lines', verb: 'were' };
+
 /** Says what the comparison has left out. */
 function gapTexts(facts: SameResultFacts): string[] {
   const { notice, crash } = facts.comparisons;
@@ -181,7 +189,7 @@ function gapTexts(facts: SameResultFacts): string[] {
   const different = [...notice, ...crash].flatMap((one) => one.different);
   const unproven = [...withoutEvidence(notice), ...withoutEvidence(crash)].map(({ task }) => task.key);
   const withoutTimes = [...notice, ...crash].flatMap((one) => one.withoutTimes);
-  const printing = onlyPrinting(facts);
+  const [printing, { name, verb }] = [onlyPrinting(facts), printedPart(facts)];
   const timeFields = [...notice, ...crash].flatMap((one) => one.timeFields);
   const texts = [
     facts.needingSaves.length > 0 &&
@@ -196,7 +204,7 @@ function gapTexts(facts: SameResultFacts): string[] {
     varying.length > 0 &&
       `If the result of ${several(partlyCompared(facts))} is among them, it may be wrong. ${VARYING_ADVICE}`,
     printing.length > 0 &&
-      `Only the last printed lines were compared: ${several(printing)}. If the result is a file, add "output" to the task.`,
+      `Only ${name} ${verb} compared: ${several(printing)}. If the result is a file, add "output" to the task.`,
     excluded.length > 0 && `Excluded: ${names(excluded)}.`,
     unproven.length > 0 && `Only the exit code was compared: ${names(unproven)}.`,
     ...FAULTS.map((fault) => {
@@ -215,13 +223,13 @@ function caveatOf(facts: SameResultFacts): string | null {
   }
   const untested = [...new Set([...untestedLines(notice), ...untestedLines(crash)])];
   const varying = new Set(notComparableIn(facts).flatMap(({ path, expected }) => (expected === null ? [] : path))).size;
-  const printing = onlyPrinting(facts);
+  const [printing, { name, verb }] = [onlyPrinting(facts), printedPart(facts)];
   const parts = [
     ...(facts.needingSaves.length === 0 ? [] : ['nothing was compared with a run without saves']),
     ...(varying === 0
       ? []
       : [`${countText(varying, 'output')} of ${several(partlyCompared(facts), 2)} could not be compared`]),
-    ...(printing.length === 0 ? [] : [`only the last printed lines of ${several(printing, 2)} were compared`]),
+    ...(printing.length === 0 ? [] : [`only ${name} of ${several(printing, 2)} ${verb} compared`]),
     ...(untested.length === 0
       ? []
       : [`${several(untested, 2)} ${untested.length === 1 ? 'was' : 'were'} not tested with both faults`]),

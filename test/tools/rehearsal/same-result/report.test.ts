@@ -5,7 +5,7 @@ import type { RunFigures } from '../../../../tools/rehearsal/report/figures.js';
 import { compareResults } from '../../../../tools/rehearsal/same-result/compare.js';
 import type { RunKind } from '../../../../tools/rehearsal/same-result/facts.js';
 import { sameResultReport } from '../../../../tools/rehearsal/same-result/report.js';
-import { LAST_LINE, type Results } from '../../../../tools/rehearsal/same-result/results.js';
+import { LAST_LINE, LOG, type Results } from '../../../../tools/rehearsal/same-result/results.js';
 import { readSameResult } from '../../../../tools/rehearsal/same-result/settings.js';
 import type { OwnTask } from '../../../../tools/rehearsal/tasks/own/facts.js';
 import { goodEvents, timelineOf } from '../story.js';
@@ -123,6 +123,21 @@ describe('the comparison of results', () => {
   it.each(['*.log', 'logs', 'logs/', './logs/run.log'])('leaves out what --exclude %s matches', (pattern) => {
     const result = judgeFiles({ a: '1', 'logs/run.log': '1' }, { a: '1', 'logs/run.log': '2' }, undefined, [pattern]);
     expect(result).toMatchObject({ state: 'pass', text: expect.stringContaining('Excluded: logs/run.log.') });
+  });
+
+  it('suggests an exclusion only if it hides the result of no task', () => {
+    const [logged, printed] = [
+      (log: string) => ({ a: '1', 'a.log': log }),
+      (sum: string) => ({ [LOG]: sum, [LAST_LINE]: '5' }),
+    ];
+    const both = (task: OwnTask, log: string, sum: string) =>
+      resultsOf([task, logged(log)], [{ ...task, key: 'two.1', output: null }, printed(sum)]);
+    const first = both(usual, 'a', 'sum 3');
+    expect(judge(first, both(interrupted(), 'b', 'sum 3'), first).text).toContain('--exclude a.log');
+    expect(judge(first, both(interrupted(), 'b', 'sum 2'), first).text).not.toContain('--exclude');
+    expect(judge(first, both(interrupted(), 'a', 'sum 2'), first, ['(log)']).caveat).toBe(
+      'only the last line of two.1 was compared',
+    );
   });
 
   it('says in the verdict if only printed lines were compared', () => {
