@@ -244,7 +244,7 @@ export class Execution {
 
   /** Resolves when the program has ended, and rejects if it could not be started. */
   async #prepareAndRun(): Promise<ExitWithResult> {
-    const { spec, workload, bucket, fencingToken, log } = this.#options;
+    const { spec, workload, bucket } = this.#options;
     const folders = this.#folders;
     const onClaimed = (): void => {
       this.#hasHome = true;
@@ -257,10 +257,7 @@ export class Execution {
     const { dataBytes } = this.#inputs;
     const use = { ...this.#options, folders, user: this.#user, dataBytes, freeBytesAtStart: this.#freeBytesAtStart };
     this.#containerRemoval = program.removed;
-    const exited = await program.ended;
-    log('info', 'task-exited', { task: this.#task, fencingToken, exitCode: exited.exitCode });
-    const ended = await this.#saves.finish(exited, this.#wasStopped);
-
+    const ended = await this.#saves.finish(await program.ended, this.#wasStopped);
     const exit = await withDiskProblem(await this.#inputs.withDataProblem(ended), use, program.removed);
     return withResultFile(exit, { ...use, streams: this.#streams }, this.#abortController.signal);
   }

@@ -1,7 +1,7 @@
 /**
  * Watches a running task. It tells the worker when the task replaces its checkpoint marker, how large the checkpoint
- * folder is, what the program has used, and whether it is active. It logs a warning when a process uses more memory than
- * its task declared. It also keeps the copy of the task's log in the bucket up to date.
+ * folder is, what the program has used, and whether it is active. It logs the program's exit, and a warning when a process
+ * uses more memory than its task declared. It also keeps the copy of the task's log in the bucket up to date.
  */
 
 import { type FSWatcher, watch } from 'node:fs';
@@ -66,7 +66,9 @@ export class Monitor {
     this.saves = options.checkpoints?.onMarkerReplaced === undefined ? null : new SaveWatch(options);
     this.#liveLog = new LiveLog(options);
     this.#hasNewOutput = watchOutput(options.logPath);
-    const { devices = [] } = options;
+    const { devices = [], program, log, task, fencingToken } = options;
+    void program.ended.then(({ exitCode }) => log('info', 'task-exited', { task, fencingToken, exitCode }));
+
     this.#gpus = new GpuMeter(devices);
     this.#stopWatchingGpus = devices.length === 0 ? null : watchGpus(this.#gpus.add);
     this.#schedulePoll(0);

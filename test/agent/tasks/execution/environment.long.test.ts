@@ -29,6 +29,7 @@ it('reads the data that S3 has now, and takes unchanged data from the cache', as
     await expect.poll(cluster.lease).toMatchObject({ state: 'done', tail: text });
   }
   expect(node.logged('task-started').map(({ warm }) => warm)).toEqual([false, false, true]);
+  expect(node.logged('task-exited')[0]).toEqual({ task: 'read-0.1', fencingToken: 1, exitCode: 0 });
 });
 
 it('refuses data with more than 100,000 objects before it lists the rest', async () => {

@@ -129,7 +129,7 @@ describe('execution', () => {
     const script = `console.log(${JSON.stringify(keys)}.map((k) => process.env[k]).join(' '));
       console.log(process.env.SYNKTI_CHECKPOINT_DIR === process.cwd() + '/out/state' && fs.existsSync('out/state'));
       process.exitCode = 3`;
-    const { ended, of, logged } = run(specOf(node(script)));
+    const { ended, of } = run(specOf(node(script)));
     expect(await ended()).toMatchObject({
       task: 'job.2',
       fencingToken: 7,
@@ -140,7 +140,6 @@ describe('execution', () => {
       longLog: false,
     });
     expect(of('task-started')).toHaveLength(1);
-    expect(logged).toContainEqual({ code: 'task-exited', fields: { task: 'job.2', fencingToken: 7, exitCode: 3 } });
   });
 
   it('starts in a copy of the folder, after one setup per node', async () => {
