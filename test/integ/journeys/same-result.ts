@@ -85,5 +85,6 @@ await journey(async (user) => {
   }
   const halfWritten = /make\.1: the program failed, .{0,150} left these files half written, .{0,50}"lines\.txt"/;
   check(halfWritten.test(wrong.text.replace(/\s+/g, ' ')), 'the crash shows the half-written file', wrong.text);
+  check(!wrong.text.includes("--exclude '(log)'"), 'no advice hides the printed sum', wrong.text);
   check(wrong.passed === false, 'the rehearsal of the wrong tasks fails', wrong.text);
 });
