@@ -53,7 +53,7 @@ install_minio() { micromamba create --yes --prefix "$temp/minio" --channel conda
 install_llama() {
   micromamba create --yes --prefix "$temp/llama" --channel conda-forge llama.cpp=9222
   python3 -m pip install --quiet gguf huggingface_hub
-    # Mirrors recommend a timeout of decades, which overflows in the library's HTTP client.
+  # The environment may set a huge timeout, which overflows in the library's HTTP client.
   HF_HUB_ETAG_TIMEOUT=600 timeout 600 python3 test/agent/relay/model.py
 }
 

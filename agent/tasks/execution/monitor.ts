@@ -68,7 +68,6 @@ export class Monitor {
     this.#hasNewOutput = watchOutput(options.logPath);
     const { devices = [], program, log, task, fencingToken } = options;
     void program.ended.then(({ exitCode }) => log('info', 'task-exited', { task, fencingToken, exitCode }));
-
     this.#gpus = new GpuMeter(devices);
     this.#stopWatchingGpus = devices.length === 0 ? null : watchGpus(this.#gpus.add);
     this.#schedulePoll(0);

@@ -43,7 +43,6 @@ export class EndingWatch {
     const exit = events.find(
       ({ code, fencingToken }) => code === 'task-exited' && fencingToken === lease?.fencingToken,
     );
-
     // A log shrinks when the node rotates it.
     const hasShrunk = sizes.some(({ bytes }, index) => bytes < (sizes[index - 1]?.bytes ?? 0));
     if (first === undefined || exit === undefined || hasShrunk) return null;

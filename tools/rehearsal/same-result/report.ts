@@ -145,7 +145,7 @@ function textOf(facts: SameResultFacts): string {
   ].join('\n');
 }
 
-/** The flags are not wrapped, so that they can be copied. They apply to all tasks, so they must hide the result of none. */
+/** The flags are not wrapped, so that they can be copied. They apply to all tasks, so no task may have a wrong result. */
 function exclusionLines({ comparisons }: SameResultFacts): string[] {
   const differing = Object.values(comparisons)
     .flat()
@@ -153,7 +153,6 @@ function exclusionLines({ comparisons }: SameResultFacts): string[] {
   if (differing.some((one) => whyToKeep(one) !== null)) return [];
   const all = differing.flatMap(({ different }) => different);
   const patterns = [...new Set(all.flatMap(exclusionsOf))].slice(0, MAX_EXCLUSIONS);
-
   const flags = patterns.map((pattern) => `  --exclude ${printable(shellWord(pattern))}`);
   return flags.length === 0 ? [] : ['If what a task prints or logs is no part of your result, leave it out:', ...flags];
 }

@@ -31,6 +31,6 @@ it('counts the last tenth back from the exit of the program, however long the up
   expect(bytesBeforeEnd([0, 8_900, 9_100, 10_000], [ofOtherExecution, event(10_000, 1, 'task-exited')])).toBe(14);
 });
 
-it('does not guess when the program has exited', () => {
+it('returns null if the agent has logged no exit', () => {
   expect(bytesBeforeEnd([0, 10_000], [])).toBeNull();
 });

@@ -125,7 +125,7 @@ describe('the comparison of results', () => {
     expect(result).toMatchObject({ state: 'pass', text: expect.stringContaining('Excluded: logs/run.log.') });
   });
 
-  it('suggests an exclusion only if it hides the result of no task', () => {
+  it('suggests an exclusion only if that hides no wrong result', () => {
     const [logged, printed] = [
       (log: string) => ({ a: '1', 'a.log': log }),
       (sum: string) => ({ [LOG]: sum, [LAST_LINE]: '5' }),
