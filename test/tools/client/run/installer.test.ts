@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { PYTHON } from '../../../programs.js';
 
+const cwd = new URL('../../../../tools/client/run/node', import.meta.url);
 const EXPLAIN = 'import sys, install; print(install.explain({"wayOut": "Use --active."}, [], sys.argv[1])[0])';
 
 it.skipIf(PYTHON === null).each([
@@ -10,6 +11,12 @@ it.skipIf(PYTHON === null).each([
   ['fatal error: Python.h: No such file or directory', /Python's headers/],
   ['ValueError: something else', /cannot be built or installed.*--active/s],
 ])('explains a build that has said "%s"', { tags: ['python'] }, (said, expected) => {
-  const cwd = new URL('../../../../tools/client/run/node', import.meta.url);
   expect(execFileSync(PYTHON ?? '', ['-B', '-c', EXPLAIN, said], { cwd, encoding: 'utf8' })).toMatch(expected);
+});
+
+it.skipIf(PYTHON === null)('suggests no other Python if Rattler cannot be imported', { tags: ['python'] }, () => {
+  const script = `import sys, install
+sys.modules["rattler"] = None
+print(install.python_with_builds({"keepsPython": True}, ImportError()))`;
+  expect(execFileSync(PYTHON ?? '', ['-B', '-c', script], { cwd, encoding: 'utf8' })).toBe('None\n');
 });

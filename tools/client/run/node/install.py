@@ -289,11 +289,12 @@ async def solve_conda(conda: dict[str, Any], constraints: list[str]) -> Any:
 
 def python_with_builds(conda: dict[str, Any], error: Exception) -> str | None:
     """Returns another version of Python with which conda's packages can be installed, if only the node's version is in the way."""
-    from rattler.exceptions import SolverError
-
-    if not (conda.get("keepsPython") and isinstance(error, SolverError)):
-        return None
     try:
+        # The error may be that Rattler can't be imported.
+        from rattler.exceptions import SolverError
+
+        if not (conda.get("keepsPython") and isinstance(error, SolverError)):
+            return None
         records = asyncio.run(solve_conda({**conda, "keepsPython": False}, ["python>=3.10"]))
     except Exception:
         return None
