@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { instanceTypes } from '../../lib/capacity.js';
 import { ModelWeights, SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.js';
 import { templateDigest } from '../../lib/node/launch-template.js';
-import { IMAGE } from '../../tools/client/verify/template.js';
+import { DEFAULT_IMAGE } from '../../tools/client/doctor/dry-run.js';
 import { scriptOf } from './node/boot.js';
 import { newStack, quickly, synth, WEB } from './synth.js';
 
@@ -29,7 +29,7 @@ it('has an AMI with Linux 6.12 by default, which each deployment resolves and ve
     Object.values(template.findParameters('*', { Type: 'AWS::SSM::Parameter::Value<AWS::EC2::Image::Id>' })).map(
       ({ Default }) => Default,
     );
-  expect(images(synth().template)).toEqual([IMAGE]);
+  expect(images(synth().template)).toEqual([DEFAULT_IMAGE]);
   // docs.aws.amazon.com/linux/al2023/ug/kernel-update.html lists the names.
   expect(images(synth({ capacity: { architecture: ec2.InstanceArchitecture.ARM_64 } }).template)).toEqual([
     '/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-6.12-arm64',

@@ -64,10 +64,8 @@ async function clusterOfApp(
   flags: { readonly app: string | true; readonly stack?: string; readonly cluster?: string | undefined },
   region: string,
 ) {
-  const [{ synthesize }, { stackOfAssembly }] = await Promise.all([
-    import('../../rehearsal/stack/app.js'),
-    import('../../rehearsal/stack/assembly.js'),
-  ]);
+  const { synthesize } = await import('../../rehearsal/stack/app.js');
+  const { stackOfAssembly } = await import('../../rehearsal/stack/assembly.js');
   const made = await synthesize(flags.app === true ? null : flags.app, process.cwd(), region);
   try {
     const choice = { stack: flags.stack ?? null, cluster: flags.cluster ?? null, parameters: {}, region };

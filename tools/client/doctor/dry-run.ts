@@ -9,7 +9,9 @@ import { classify } from '../../../aws/errors.js';
 import type { CloudError } from '../../../core/cloud/calls.js';
 import { ACCOUNT_LOCKS, findLock } from '../../../core/slots/account-locks.js';
 import type { Session } from '../account/session.js';
-import { IMAGE } from '../verify/template.js';
+
+/** The SSM parameter with the AMI that nodes without GPUs have by default. A test compares it with lib/machine.ts. */
+export const DEFAULT_IMAGE = '/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-6.12-x86_64';
 
 export interface LaunchType {
   readonly instanceType: string;
@@ -89,7 +91,7 @@ const fleetOf = ({ instanceType }: LaunchType, usesSpot: boolean): CreateFleetCo
 const instanceOf = ({ instanceType, isArm }: LaunchType, { usesSpot, subnetId }: Launch): RunInstancesCommand =>
   new RunInstancesCommand({
     DryRun: true,
-    ImageId: `resolve:ssm:${isArm ? IMAGE.replace('x86_64', 'arm64') : IMAGE}`,
+    ImageId: `resolve:ssm:${isArm ? DEFAULT_IMAGE.replace('x86_64', 'arm64') : DEFAULT_IMAGE}`,
     InstanceType: instanceType as _InstanceType,
     MinCount: 1,
     MaxCount: 1,

@@ -5,6 +5,7 @@
  * successful launch proves the answer; a refusal proves nothing, because new permissions need time to take effect.
  */
 
+import { DEFAULT_IMAGE } from '../doctor/dry-run.js';
 import { AGENT_KEY, agentSteps } from './agent-start.js';
 import { EXPERIMENTS, type ExperimentName } from './experiments.js';
 import { type Json, nodeStatements, statement } from './node-statements.js';
@@ -49,9 +50,6 @@ export const LAUNCH_TAGS = [
   { Key: CLUSTER_TAGS.cluster, Value: CLUSTER.cluster },
   { Key: CLUSTER_TAGS.clusterUid, Value: CLUSTER.clusterUid },
 ];
-
-/** The SSM parameter with the AMI that nodes without GPUs have by default. A test compares it with lib/machine.ts. */
-export const IMAGE = '/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-6.12-x86_64';
 
 /** The root volume of the second template. Its throughput is not the default, so it shows whether an override inherits it. */
 export const TEMPLATE_VOLUME = {
@@ -127,7 +125,7 @@ export function templateFor(environment: VerifyEnvironment, run: string, names: 
     Description: 'Temporary resources of synkti verify-aws. Remove them with: synkti verify-aws --clean-up',
     // CloudFormation resolves even an unused parameter as the caller, whose policy allows that only for launches.
     ...(launches
-      ? { Parameters: { Image: { Type: 'AWS::SSM::Parameter::Value<AWS::EC2::Image::Id>', Default: IMAGE } } }
+      ? { Parameters: { Image: { Type: 'AWS::SSM::Parameter::Value<AWS::EC2::Image::Id>', Default: DEFAULT_IMAGE } } }
       : {}),
     Resources: {
       ...(launches ? instanceResources(environment, run, roles, names) : {}),

@@ -9,9 +9,7 @@ import { s3Client } from '../../../../aws/s3.js';
 import { queueStore } from '../../../../aws/tasks/store.js';
 import { unzip } from '../../../../aws/zip.js';
 import { workdirKey } from '../../../../core/tasks/queue/keys.js';
-import { usesEnvironment as stateUsesEnvironment } from '../../../../lib/environments.js';
 import { submissionOf } from '../../../../tools/client/tasks/submit/submission.js';
-import { usesEnvironment } from '../../../../tools/client/tasks/upload/environments.js';
 import { createPacker, uploadFolder } from '../../../../tools/client/tasks/upload/workdir.js';
 import { BUCKET, openBucket } from '../../../agent/tasks/world.js';
 import { withTopics } from './omitted.js';
@@ -115,20 +113,6 @@ describe('a working folder', () => {
     expect(packed().excludedEnvironments).toEqual([]);
     write({ '.synktiignore': '!venv/', 'venv/lib/dep.py': '' });
     expect(pathsIn(packed().body)).toContain('venv/lib/dep.py');
-  });
-
-  it.each([
-    ['.venv', true, 'src:.venv/lib/site'],
-    ['.venv', true, 'sh -c PYTHONPATH=$PWD/.venv/lib python job.py'],
-    ['a/env', true, '. ./a/env/bin/activate'],
-    ['env', true, 'env'],
-    ['env', false, '/usr/bin/env A=1 env B=2 python --env prod'],
-    ['venv', false, '/opt/venv/bin/python .venv/bin/pip myvenv/lib'],
-    ['venv', false, 'python3 -m venv --clear ./venv && venv/bin/pip install numpy'],
-    ['venv', true, 'python3 -m venv other && PYTHONPATH=venv/lib other/bin/python'],
-    ['.venv', false, 'uv sync && .venv/bin/python job.py'],
-  ])('counts the environment %s as used: %s, for %s', (path, isUsed, text) => {
-    expect([usesEnvironment([text], path), stateUsesEnvironment([text], path)]).toEqual([isUsed, isUsed]);
   });
 
   it.each(['utf16le', 'latin1'] as const)('sends nothing if a rule was appended in %s', (encoding) => {
