@@ -2,10 +2,10 @@
  * The entry point of the package: the CDK constructs of lib/, and Synkti. CDK apps import it too, so the AWS SDK is
  * loaded only when a program creates a temporary cluster.
  */
-import type { TemporaryClusterOptions } from './tools/temporary/options.js';
-import type { AwsOptions } from './tools/temporary/options-aws.js';
-import type { SubmitOptions } from './tools/temporary/submit.js';
-import type { TaskQueryOptions } from './tools/temporary/tasks.js';
+import type { TemporaryClusterOptions } from './lib/temporary/options.ts';
+import type { AwsOptions } from './lib/temporary/options-aws.ts';
+import type { SubmitOptions } from './lib/temporary/submit.ts';
+import type { TaskQueryOptions } from './lib/temporary/tasks.ts';
 import type {
   TaskCancellation,
   TaskLog,
@@ -14,15 +14,15 @@ import type {
   TaskStatus,
   TemporaryCluster,
   TemporaryClusterSummary,
-} from './tools/temporary/types.js';
-import type { WaitOptions } from './tools/temporary/wait.js';
+} from './lib/temporary/types.ts';
+import type { WaitOptions } from './lib/temporary/wait.ts';
 
-export * from './lib/index.js';
-export { TemporaryClusterError, type TemporaryClusterErrorCode } from './tools/temporary/error.js';
-export type { OnSignal, TemporaryClusterOptions } from './tools/temporary/options.js';
-export type { AwsOptions } from './tools/temporary/options-aws.js';
-export type { SubmitOptions } from './tools/temporary/submit.js';
-export type { TaskQueryOptions } from './tools/temporary/tasks.js';
+export * from './lib/index.ts';
+export { TemporaryClusterError, type TemporaryClusterErrorCode } from './lib/temporary/error.ts';
+export type { OnSignal, TemporaryClusterOptions } from './lib/temporary/options.ts';
+export type { AwsOptions } from './lib/temporary/options-aws.ts';
+export type { SubmitOptions } from './lib/temporary/submit.ts';
+export type { TaskQueryOptions } from './lib/temporary/tasks.ts';
 export type {
   Owner,
   TaskCancellation,
@@ -33,8 +33,8 @@ export type {
   TemporaryCluster,
   TemporaryClusterSummary,
   TemporaryNode,
-} from './tools/temporary/types.js';
-export type { WaitOptions } from './tools/temporary/wait.js';
+} from './lib/temporary/types.ts';
+export type { WaitOptions } from './lib/temporary/wait.ts';
 
 /**
  * Creates and lists temporary clusters, and submits and manages batch tasks, from a program.
@@ -52,13 +52,13 @@ export const Synkti = {
    * @throws TemporaryClusterError after it has deleted all created resources
    */
   async createTemporaryCluster(options: TemporaryClusterOptions): Promise<TemporaryCluster> {
-    const { createTemporaryCluster } = await import('./tools/temporary/index.js');
+    const { createTemporaryCluster } = await import('./lib/temporary/index.ts');
     return createTemporaryCluster(options);
   },
 
   /** Lists the temporary clusters of all users in a Region. @throws TemporaryClusterError */
   async listTemporaryClusters(options: AwsOptions = {}): Promise<TemporaryClusterSummary[]> {
-    const { listTemporaryClusters } = await import('./tools/temporary/index.js');
+    const { listTemporaryClusters } = await import('./lib/temporary/index.ts');
     return listTemporaryClusters(options);
   },
 
@@ -68,7 +68,7 @@ export const Synkti = {
    * @throws TemporaryClusterError
    */
   async submitTasks(tasks: readonly TaskOptions[], options: SubmitOptions = {}): Promise<string[]> {
-    const { submitTasks } = await import('./tools/temporary/index.js');
+    const { submitTasks } = await import('./lib/temporary/index.ts');
     return submitTasks(tasks, options);
   },
 
@@ -79,7 +79,7 @@ export const Synkti = {
    * @throws TemporaryClusterError
    */
   async waitForTasks(ids: readonly string[], options: WaitOptions = {}): Promise<TaskResult[]> {
-    const { waitForTasks } = await import('./tools/temporary/index.js');
+    const { waitForTasks } = await import('./lib/temporary/index.ts');
     return waitForTasks(ids, options);
   },
 
@@ -90,7 +90,7 @@ export const Synkti = {
    * @throws TemporaryClusterError
    */
   async describeTasks(ids: readonly string[], options: TaskQueryOptions = {}): Promise<TaskStatus[]> {
-    const { describeTasks } = await import('./tools/temporary/index.js');
+    const { describeTasks } = await import('./lib/temporary/index.ts');
     return describeTasks(ids, options);
   },
 
@@ -100,7 +100,7 @@ export const Synkti = {
    * @throws TemporaryClusterError
    */
   async cancelTasks(ids: readonly string[], options: TaskQueryOptions = {}): Promise<TaskCancellation[]> {
-    const { cancelTasks } = await import('./tools/temporary/index.js');
+    const { cancelTasks } = await import('./lib/temporary/index.ts');
     return cancelTasks(ids, options);
   },
 
@@ -110,7 +110,7 @@ export const Synkti = {
    * @throws TemporaryClusterError
    */
   async getTaskLogs(ids: readonly string[], options: TaskQueryOptions = {}): Promise<TaskLog[]> {
-    const { getTaskLogs } = await import('./tools/temporary/index.js');
+    const { getTaskLogs } = await import('./lib/temporary/index.ts');
     return getTaskLogs(ids, options);
   },
 } as const;

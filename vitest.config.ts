@@ -1,13 +1,13 @@
 import { join, relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { LONG } from '@synkti/testing/campaign';
+import { PROGRAM_TAGS } from '@synkti/testing/programs';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
-import { LONG } from './test/campaign.js';
-import { nearestTests } from './test/nearest.js';
-import { PROGRAM_TAGS } from './test/programs.js';
-import { SkippedReporter } from './test/skipped.js';
-import { pathsUnder, sources } from './test/sources.js';
-import { suiteNamed, suiteOf } from './test/suites.js';
+import { nearestTests } from './test/nearest.ts';
+import { SkippedReporter } from './test/skipped.ts';
+import { sourcePaths, sources } from './test/sources.ts';
+import { suiteNamed, suiteOf } from './test/suites.ts';
 
 /** `npm test` runs the quick suite, and `npm run test:long` all of them. CI selects one at a time. */
 const NAME = process.env.SYNKTI_TEST_SUITE ?? (LONG ? null : 'quick');
@@ -20,13 +20,13 @@ const POLL_LIMIT_MS = SUITE === 'quick' ? 120_000 : 600_000;
 
 /** The slowest files start first, so that no worker runs alone at the end. Vitest sorts the others by their size. */
 const SLOWEST = [
-  'test/tools/rehearsal/rehearse.test.ts',
+  'packages/rehearsal/test/rehearse.test.ts',
   'test/dst/stories.long.test.ts',
   'test/dst/surge.long.test.ts',
   'test/dst/seeds.long.test.ts',
   'test/dst/releases.long.test.ts',
   'test/edit-loop/sequences.long.test.ts',
-  'test/tools/client/tasks/lookup.long.test.ts',
+  'packages/jobs/test/tasks/lookup.long.test.ts',
 ];
 
 class SlowestFirst extends BaseSequencer {
@@ -41,10 +41,7 @@ class SlowestFirst extends BaseSequencer {
 
 export default defineConfig({
   test: {
-    include: ['test/**/*.test.ts'],
-    exclude: pathsUnder('test').filter(
-      (path) => path.endsWith('.test.ts') && SUITE !== null && suiteOf(path) !== SUITE,
-    ),
+    include: sourcePaths().filter((path) => path.endsWith('.test.ts') && (SUITE === null || suiteOf(path) === SUITE)),
     globalSetup: 'test/temporary.mjs',
     setupFiles: 'test/strict.ts',
     // In watch mode. Without this, a change of a shared file runs half of the tests.
@@ -67,6 +64,8 @@ export default defineConfig({
     execArgv: [
       '--import',
       pathToFileURL(join(import.meta.dirname, 'test/typescript.mjs')).href,
+      // The examples import the package by its name, which must lead to the source.
+      '--conditions=synkti-source',
       // In MB. With more space for new objects, garbage collection needs less CPU time.
       '--max-semi-space-size=64',
       // The quick tests end before optimized code has paid for its compilation.

@@ -41,14 +41,14 @@ pack() {
   npm run construct
   mkdir "$temp/packages"
   npm pack --ignore-scripts --silent --pack-destination "$temp/packages"
-  npx tsx scripts/wheel.ts --no-build "$temp/packages/wheels"
+  node scripts/wheel.ts --no-build "$temp/packages/wheels"
 }
 
 # Runs a script of test/integ, which gets the packages if this run has packed them.
 integ() {
   if [ -d "$temp/packages" ]; then export SYNKTI_TEST_PACKAGES=$temp/packages; fi
-  npx tsx "test/integ/$1.ts" "${@:2}"
+  node "test/integ/$1.ts" "${@:2}"
 }
 
 # The same for a script that imports an example, in which the name `synkti` must lead to the source.
-integ_with_source() { TSX_TSCONFIG_PATH=$PWD/tsconfig.cdk.json integ "$@"; }
+integ_with_source() { NODE_OPTIONS=--conditions=synkti-source integ "$@"; }

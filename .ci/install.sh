@@ -54,7 +54,7 @@ install_llama() {
   micromamba create --yes --prefix "$temp/llama" --channel conda-forge llama.cpp=9222
   python3 -m pip install --quiet gguf huggingface_hub
   # The environment may set a huge timeout, which overflows in the library's HTTP client.
-  HF_HUB_ETAG_TIMEOUT=600 timeout 600 python3 test/agent/relay/model.py
+  HF_HUB_ETAG_TIMEOUT=600 timeout 600 python3 agent/test/relay/model.py
 }
 
 # PyTorch for the CPU. The one on PyPI brings gigabytes of GPU libraries.
@@ -103,7 +103,7 @@ install_python_tests() {
   DEBIAN_FRONTEND=noninteractive apt-get install -yq --no-install-recommends "libpython$(py3versions -dv)-testsuite"
 }
 
-# The programs of test/agent/tasks/same-result, and those that the journey of `suspend` moves. The tests start their own
+# The programs of agent/test/tasks/same-result, and those that the journey of `suspend` moves. The tests start their own
 # databases, and do not use the servers that Debian starts outside a container.
 install_compared_programs() {
   install_python_tests

@@ -11,32 +11,32 @@
  * power off.
  */
 
-import type { ClientConfig } from '../aws/client.js';
-import { systemClock } from '../aws/clock.js';
-import { createCloud } from '../aws/cloud.js';
-import { readInstanceTags } from '../aws/ec2.js';
-import { pause } from '../aws/pause.js';
-import { VERSION } from '../aws/version.js';
-import { TAG } from '../core/cloud/tags.js';
-import { SIGNALS } from '../core/interruption/signals.js';
-import { POWER_OFF_EXIT_CODE } from '../core/node/port.js';
-import { crashedLine } from '../core/text/boot-report.js';
-import { messageOf } from '../core/text/error-message.js';
-import { MIB, MINUTE_MS } from '../core/units.js';
-import { createLog, type Log, logBrokenInvariants } from './base/log.js';
-import { nodeMask } from './base/node-mask.js';
-import { retryStartupStep } from './base/retry.js';
-import { type Config, readConfig } from './machine/config.js';
-import { pathWithCuda } from './machine/cuda.js';
-import { readIdentity, withInstanceTags } from './metadata/identity.js';
-import { imdsCredentials } from './metadata/imds-credentials.js';
-import { servePages } from './monitoring/http-server.js';
-import { createPages } from './monitoring/pages.js';
-import { startNode } from './start/node.js';
-import { waitUntilPrepared } from './start/prepared.js';
-import { type Agent, createRuntime, type Runtime } from './start/runtime.js';
-import { recordStart, terminateSelf } from './start/terminate-self.js';
-import { withDeadline } from './tasks/bucket/requests.js';
+import type { ClientConfig } from '@synkti/aws/client';
+import { systemClock } from '@synkti/aws/clock';
+import { createCloud } from '@synkti/aws/cloud';
+import { readInstanceTags } from '@synkti/aws/ec2';
+import { pause } from '@synkti/aws/pause';
+import { VERSION } from '@synkti/aws/version';
+import { TAG } from '@synkti/core/cloud/tags';
+import { SIGNALS } from '@synkti/core/interruption/signals';
+import { POWER_OFF_EXIT_CODE } from '@synkti/core/node/port';
+import { crashedLine } from '@synkti/core/text/boot-report';
+import { messageOf } from '@synkti/core/text/error-message';
+import { MIB, MINUTE_MS } from '@synkti/core/units';
+import { createLog, type Log, logBrokenInvariants } from './base/log.ts';
+import { nodeMask } from './base/node-mask.ts';
+import { retryStartupStep } from './base/retry.ts';
+import { type Config, readConfig } from './machine/config.ts';
+import { pathWithCuda } from './machine/cuda.ts';
+import { readIdentity, withInstanceTags } from './metadata/identity.ts';
+import { imdsCredentials } from './metadata/imds-credentials.ts';
+import { servePages } from './monitoring/http-server.ts';
+import { createPages } from './monitoring/pages.ts';
+import { startNode } from './start/node.ts';
+import { waitUntilPrepared } from './start/prepared.ts';
+import { type Agent, createRuntime, type Runtime } from './start/runtime.ts';
+import { recordStart, terminateSelf } from './start/terminate-self.ts';
+import { withDeadline } from './tasks/bucket/requests.ts';
 
 /** In a crash loop, the agent terminates its instance without a drain if the controller has not started by then. */
 const CRASH_LOOP_START_TIMEOUT_MS = MINUTE_MS;

@@ -1,7 +1,7 @@
 import { type CloudWatchClient, DescribeAlarmsCommand } from '@aws-sdk/client-cloudwatch';
-import type { AlarmView } from '../core/cloud/calls.js';
-import { MAX_ALARMS } from '../core/spec/deployment.js';
-import { wallMs } from '../core/time.js';
+import type { AlarmView } from '@synkti/core/cloud/calls';
+import { MAX_ALARMS } from '@synkti/core/spec/deployment';
+import { wallMs } from '@synkti/core/time';
 
 /**
  * Returns those of the alarms that exist. Without `AlarmTypes`, CloudWatch returns only metric alarms.

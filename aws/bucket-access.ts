@@ -1,5 +1,5 @@
 import { GetObjectCommand, type S3Client } from '@aws-sdk/client-s3';
-import type { Origin } from './connections.js';
+import type { Origin } from './connections.ts';
 
 /** Everything that a process without the SDK needs for signed requests to a bucket: see object-client.ts. */
 export interface BucketAccess extends BucketAddress {

@@ -1,5 +1,5 @@
-import type { CallOf, Calls, CloudResult } from '../core/cloud/calls.js';
-import { classify } from './errors.js';
+import type { CallOf, Calls, CloudResult } from '@synkti/core/cloud/calls';
+import { classify } from './errors.ts';
 
 /** The options of each SDK call. */
 export interface SendOptions {

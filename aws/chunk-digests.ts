@@ -1,6 +1,6 @@
 /** Compares local contents with the files of a checkpoint. A file in chunks has no digest of its whole content. */
 import { createHash } from 'node:crypto';
-import type { ChunkContent } from '../core/tasks/chunks/chunk.js';
+import type { ChunkContent } from '@synkti/core/tasks/chunks/chunk';
 
 /** Returns true if the data consists of exactly these chunks. */
 export async function consistsOf(

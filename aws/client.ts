@@ -3,8 +3,8 @@
  * retries.
  */
 
-import { httpsAgentFor } from './proxy.js';
-import { VERSION } from './version.js';
+import { httpsAgentFor } from './proxy.ts';
+import { VERSION } from './version.ts';
 
 export interface Credentials {
   readonly accessKeyId: string;

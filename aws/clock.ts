@@ -1,5 +1,5 @@
-import { seededRng } from '../core/rng.js';
-import { type Context, monoMs, wallMs } from '../core/time.js';
+import { seededRng } from '@synkti/core/rng';
+import { type Context, monoMs, wallMs } from '@synkti/core/time';
 
 /** The clocks and the random numbers of this process. The decisions in core/ use no others. */
 export function systemClock(): () => Context {

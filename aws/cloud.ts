@@ -7,20 +7,20 @@ import {
 } from '@aws-sdk/client-elastic-load-balancing-v2';
 import { GetParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
 import { AssumeRoleCommand, STSClient } from '@aws-sdk/client-sts';
-import type { CallOf, CloudCalls, NodeCalls } from '../core/cloud/calls.js';
-import { RELEASE_KEY } from '../core/release/record.js';
-import { countedSpec, withDeregistrationDelay } from '../core/spec/spec.js';
-import { MIB } from '../core/units.js';
-import { readAlarms } from './alarms.js';
-import { callerOf, type Handlers, within } from './calls.js';
-import { type ClientConfig, type Credentials, clientOptions, clientPool } from './client.js';
-import { ec2Calls, ec2Client } from './ec2.js';
-import { lockCalls } from './locks.js';
-import { startFunction } from './post.js';
-import { regional } from './regions.js';
-import { putText, readText, s3Calls, s3Client } from './s3.js';
-import { secretReader } from './secrets.js';
-import { countMessages, sqsClient } from './sqs.js';
+import type { CallOf, CloudCalls, NodeCalls } from '@synkti/core/cloud/calls';
+import { RELEASE_KEY } from '@synkti/core/release/record';
+import { countedSpec, withDeregistrationDelay } from '@synkti/core/spec/spec';
+import { MIB } from '@synkti/core/units';
+import { readAlarms } from './alarms.ts';
+import { callerOf, type Handlers, within } from './calls.ts';
+import { type ClientConfig, type Credentials, clientOptions, clientPool } from './client.ts';
+import { ec2Calls, ec2Client } from './ec2.ts';
+import { lockCalls } from './locks.ts';
+import { startFunction } from './post.ts';
+import { regional } from './regions.ts';
+import { putText, readText, s3Calls, s3Client } from './s3.ts';
+import { secretReader } from './secrets.ts';
+import { countMessages, sqsClient } from './sqs.ts';
 
 /** A request for a custom resource cannot be larger, so no stored variables are. */
 const MAX_OBJECT_BYTES = 2 * MIB;

@@ -1,8 +1,8 @@
 /** Streams large bodies over connections that stay open, and ends the requests that stall. */
 import { Agent, type ClientRequest, request as httpRequest, type IncomingMessage } from 'node:http';
 import { type AgentOptions, request as httpsRequest } from 'node:https';
-import { httpsAgent } from './proxy.js';
-import { StallDetector } from './retry.js';
+import { httpsAgent } from './proxy.ts';
+import { StallDetector } from './retry.ts';
 
 export interface Origin {
   readonly isSecure: boolean;

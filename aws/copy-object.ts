@@ -9,9 +9,9 @@
  * @see https://docs.aws.amazon.com/AmazonS3/latest/API/API_UploadPartCopy.html
  */
 import { CopyObjectCommand, type S3Client, UploadPartCopyCommand } from '@aws-sdk/client-s3';
-import { MIB } from '../core/units.js';
-import type { ByteRange, ObjectName, UploadedPart } from './object-client.js';
-import { inParallel } from './parallel.js';
+import { MIB } from '@synkti/core/units';
+import type { ByteRange, ObjectName, UploadedPart } from './object-client.ts';
+import { inParallel } from './parallel.ts';
 
 export interface Copy {
   readonly from: string;

@@ -11,8 +11,8 @@ import {
   DescribeTargetHealthCommand,
   type ElasticLoadBalancingV2Client,
 } from '@aws-sdk/client-elastic-load-balancing-v2';
-import type { SendOptions } from './calls.js';
-import { allOf } from './pages.js';
+import type { SendOptions } from './calls.ts';
+import { allOf } from './pages.ts';
 
 export const describeInstances = (
   ec2: EC2Client,

@@ -23,14 +23,14 @@ import {
   type NodeView,
   type PoolError,
   type RootVolume,
-} from '../core/cloud/calls.js';
-import { readNodeTags, TAG } from '../core/cloud/tags.js';
-import { ALLOCATION_STRATEGY } from '../core/slots/launch.js';
-import { wallMs } from '../core/time.js';
-import { type Handlers, within } from './calls.js';
-import { type ClientConfig, clientOptions } from './client.js';
-import { describeInstances } from './describe.js';
-import { classify, isNotFound, kindOfCode } from './errors.js';
+} from '@synkti/core/cloud/calls';
+import { readNodeTags, TAG } from '@synkti/core/cloud/tags';
+import { ALLOCATION_STRATEGY } from '@synkti/core/slots/launch';
+import { wallMs } from '@synkti/core/time';
+import { type Handlers, within } from './calls.ts';
+import { type ClientConfig, clientOptions } from './client.ts';
+import { describeInstances } from './describe.ts';
+import { classify, isNotFound, kindOfCode } from './errors.ts';
 
 const PAGE = 500;
 

@@ -1,11 +1,11 @@
 /** Gets the login with which Docker pulls from the private registries of ECR in a Region. */
-import { failure, type Result, success } from '../core/result.js';
-import { messageOf } from '../core/text/error-message.js';
-import { jsonIn } from '../core/text/json.js';
-import { SECOND_MS } from '../core/units.js';
-import type { Credentials } from './client.js';
-import { serviceUrl } from './hosts.js';
-import { signedCall } from './signed-call.js';
+import { failure, type Result, success } from '@synkti/core/result';
+import { messageOf } from '@synkti/core/text/error-message';
+import { jsonIn } from '@synkti/core/text/json';
+import { SECOND_MS } from '@synkti/core/units';
+import type { Credentials } from './client.ts';
+import { serviceUrl } from './hosts.ts';
+import { signedCall } from './signed-call.ts';
 
 const TIMEOUT_MS = 10 * SECOND_MS;
 const HEADERS = {

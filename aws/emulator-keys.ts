@@ -5,7 +5,7 @@
 import { chmod, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { hostName } from '../core/loopback.js';
+import { hostName } from '@synkti/core/loopback';
 
 interface EmulatorKeys {
   readonly accessKeyId: string;

@@ -1,4 +1,4 @@
-import type { CloudError, CloudErrorKind } from '../core/cloud/calls.js';
+import type { CloudError, CloudErrorKind } from '@synkti/core/cloud/calls';
 
 /**
  * Maps AWS error codes to kinds that callers can handle. The codes are from the API references of EC2, ELBv2, S3, SSM,

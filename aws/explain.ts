@@ -3,8 +3,8 @@
  * permissions, endpoint). Exit code 1: AWS throttled or did not answer.
  */
 
-import { UserError } from '../core/text/user-error.js';
-import { failureOf, type Where } from './failure.js';
+import { UserError } from '@synkti/core/text/user-error';
+import { failureOf, type Where } from './failure.ts';
 
 /** A failure on the side of AWS. The CLI exits with code 1. */
 export class AwsFailure extends Error {

@@ -1,8 +1,8 @@
 /** Explains a failed AWS call to a user of the command line or the library: the problem, its cause, and the fix. */
-import { isLoopback } from '../core/loopback.js';
-import { shellWord } from '../core/text/split-command.js';
-import { classify, plain, statusOf } from './errors.js';
-import { callOf, type FailedCall } from './failed-call.js';
+import { isLoopback } from '@synkti/core/loopback';
+import { shellWord } from '@synkti/core/text/split-command';
+import { classify, plain, statusOf } from './errors.ts';
+import { callOf, type FailedCall } from './failed-call.ts';
 
 export interface Where {
   readonly region: string;

@@ -1,8 +1,8 @@
 /** Calls for the locks of singletons, in the cluster's bucket: see core/node/replicas/singleton-lock.ts. */
 import type { S3Client } from '@aws-sdk/client-s3';
-import { lockKey, type NodeCalls } from '../core/cloud/calls.js';
-import type { Handlers } from './calls.js';
-import { putText, readText } from './s3.js';
+import { lockKey, type NodeCalls } from '@synkti/core/cloud/calls';
+import type { Handlers } from './calls.ts';
+import { putText, readText } from './s3.ts';
 
 const MAX_LOCK_BYTES = 4_096;
 

@@ -4,9 +4,9 @@ import {
   type InputLogEvent,
   PutLogEventsCommand,
 } from '@aws-sdk/client-cloudwatch-logs';
-import type { CloudError } from '../core/cloud/calls.js';
-import { within } from './calls.js';
-import { type ClientConfig, clientOptions } from './client.js';
+import type { CloudError } from '@synkti/core/cloud/calls';
+import { within } from './calls.ts';
+import { type ClientConfig, clientOptions } from './client.ts';
 
 export type Logs = ReturnType<typeof createLogs>;
 

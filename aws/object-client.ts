@@ -6,10 +6,10 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { crc32 } from 'node:zlib';
 import { SignatureV4 } from '@smithy/signature-v4';
-import type { BucketAccess } from './bucket-access.js';
-import { Connections } from './connections.js';
-import { Sha256 } from './sha256.js';
-import { VERSION } from './version.js';
+import type { BucketAccess } from './bucket-access.ts';
+import { Connections } from './connections.ts';
+import { Sha256 } from './sha256.ts';
+import { VERSION } from './version.ts';
 
 /** If `bucket` is null, the object is in the cluster's bucket. */
 export interface ObjectName {

@@ -11,10 +11,10 @@ import {
   S3Client,
   type S3ClientConfig,
 } from '@aws-sdk/client-s3';
-import { MIB } from '../core/units.js';
-import { callOf, rememberCall } from './failed-call.js';
-import type { Attempt } from './object-client.js';
-import { isTemporary, Retries, type RetryPolicy, StallDetector, withRetries } from './retry.js';
+import { MIB } from '@synkti/core/units';
+import { callOf, rememberCall } from './failed-call.ts';
+import type { Attempt } from './object-client.ts';
+import { isTemporary, Retries, type RetryPolicy, StallDetector, withRetries } from './retry.ts';
 
 /** What this file uses of all commands. */
 interface Command extends Pick<GetObjectCommand, 'middlewareStack'> {

@@ -1,7 +1,7 @@
 /** Calls Lambda and Step Functions without their SDK clients, because Synkti needs only a few of their actions. */
-import type { ClientConfig } from './client.js';
-import { serviceUrl } from './hosts.js';
-import { signedCall } from './signed-call.js';
+import type { ClientConfig } from './client.ts';
+import { serviceUrl } from './hosts.ts';
+import { signedCall } from './signed-call.ts';
 
 /** Sends a signed JSON request. Like the SDK, it throws an error whose name is the AWS error code. */
 async function post(

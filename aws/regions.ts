@@ -1,5 +1,5 @@
 /** Reaches resources in other Regions. An endpoint of AWS knows only the resources of its own Region. */
-import type { ClientConfig, clientPool } from './client.js';
+import type { ClientConfig, clientPool } from './client.ts';
 
 /** Returns the client for a Region, or for the Region of the configuration if none is given. */
 export type RegionalClient<T> = (region?: string) => T;

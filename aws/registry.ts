@@ -4,12 +4,12 @@
  *
  * @see https://github.com/opencontainers/distribution-spec/blob/main/spec.md#checking-if-content-exists-in-the-registry
  */
-import { hostName, isLoopbackName } from '../core/loopback.js';
-import { type ImageName, parseImageName } from '../core/spec/images.js';
-import { isObject, jsonIn } from '../core/text/json.js';
-import type { Credentials } from './client.js';
-import { serviceUrl } from './hosts.js';
-import { fetchFrom, signedCall } from './signed-call.js';
+import { hostName, isLoopbackName } from '@synkti/core/loopback';
+import { type ImageName, parseImageName } from '@synkti/core/spec/images';
+import { isObject, jsonIn } from '@synkti/core/text/json';
+import type { Credentials } from './client.ts';
+import { serviceUrl } from './hosts.ts';
+import { fetchFrom, signedCall } from './signed-call.ts';
 
 interface RegistryAccess {
   readonly credentials: () => Promise<Credentials>;

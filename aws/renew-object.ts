@@ -1,6 +1,6 @@
 import { CopyObjectCommand, type S3Client } from '@aws-sdk/client-s3';
-import type { SendOptions } from './calls.js';
-import { copySource } from './copy-object.js';
+import type { SendOptions } from './calls.ts';
+import { copySource } from './copy-object.ts';
 
 /**
  * Copies an object of at most 5 GiB onto itself, so that lifecycle rules count its age from now. S3 accepts such a copy

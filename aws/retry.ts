@@ -6,9 +6,9 @@
  */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { backoffMs } from '../core/backoff.js';
-import { MIB, MINUTE_MS, SECOND_MS } from '../core/units.js';
-import { classify, statusOf } from './errors.js';
+import { backoffMs } from '@synkti/core/backoff';
+import { MIB, MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { classify, statusOf } from './errors.ts';
 
 export interface RetryPolicy {
   /** A small request has stalled after this much silence. The limit doubles each time that the request stalls. */

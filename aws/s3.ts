@@ -9,16 +9,16 @@ import {
   PutObjectCommand,
   S3Client,
 } from '@aws-sdk/client-s3';
-import type { CloudCalls, StoredText } from '../core/cloud/calls.js';
-import { FORMAT } from '../core/formats.js';
-import { RELEASE_KEY } from '../core/release/record.js';
-import { INSTANCE_SIZE, REFUSAL_CAUSE, SIZE_KEY } from '../core/scaling/size.js';
-import { type Field, optional, type Readers, read } from '../core/spec/field.js';
-import { jsonIn } from '../core/text/json.js';
-import { type WallMs, wallMs } from '../core/time.js';
-import type { Handlers, SendOptions } from './calls.js';
-import { type ClientConfig, clientOptions } from './client.js';
-import { classify, isNotFound } from './errors.js';
+import type { CloudCalls, StoredText } from '@synkti/core/cloud/calls';
+import { FORMAT } from '@synkti/core/formats';
+import { RELEASE_KEY } from '@synkti/core/release/record';
+import { INSTANCE_SIZE, REFUSAL_CAUSE, SIZE_KEY } from '@synkti/core/scaling/size';
+import { type Field, optional, type Readers, read } from '@synkti/core/spec/field';
+import { jsonIn } from '@synkti/core/text/json';
+import { type WallMs, wallMs } from '@synkti/core/time';
+import type { Handlers, SendOptions } from './calls.ts';
+import { type ClientConfig, clientOptions } from './client.ts';
+import { classify, isNotFound } from './errors.ts';
 
 /** A slot record has about 300 bytes, and up to 2,500 with a plan that leaves out many pools. */
 const MAX_SLOT_RECORD_BYTES = 4_096;

@@ -1,9 +1,9 @@
 /** Reads secrets from Secrets Manager and Parameter Store, in the Region of their ARN. Errors never contain a secret. */
 import { GetSecretValueCommand, SecretsManagerClient } from '@aws-sdk/client-secrets-manager';
 import { GetParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
-import { isParameter, isReserved, parseSecret, TASK_USER_AGENT } from '../core/spec/secrets.js';
-import { type ClientConfig, clientOptions, type clientPool } from './client.js';
-import { regional, regionOfArn } from './regions.js';
+import { isParameter, isReserved, parseSecret, TASK_USER_AGENT } from '@synkti/core/spec/secrets';
+import { type ClientConfig, clientOptions, type clientPool } from './client.ts';
+import { regional, regionOfArn } from './regions.ts';
 
 /**
  * Returns the text of a secret, or an empty text if it has none.

@@ -3,9 +3,9 @@
  * calls, and its SDK client would add a package to the build, and its schemas to the bundles that nodes and functions load.
  */
 import { SignatureV4 } from '@smithy/signature-v4';
-import type { Credentials } from './client.js';
-import { fetchWithProxy, type PlainRequest } from './proxy.js';
-import { Sha256 } from './sha256.js';
+import type { Credentials } from './client.ts';
+import { fetchWithProxy, type PlainRequest } from './proxy.ts';
+import { Sha256 } from './sha256.ts';
 
 interface SignedCall {
   readonly service: string;

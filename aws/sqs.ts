@@ -1,7 +1,7 @@
 import { GetQueueAttributesCommand, SQSClient } from '@aws-sdk/client-sqs';
-import { sumOf } from '../core/sum.js';
-import { type ClientConfig, clientOptions } from './client.js';
-import type { RegionalClient } from './regions.js';
+import { sumOf } from '@synkti/core/sum';
+import { type ClientConfig, clientOptions } from './client.ts';
+import type { RegionalClient } from './regions.ts';
 
 /** Delayed messages do not count, because no worker can receive them yet. */
 const COUNTS = ['ApproximateNumberOfMessages', 'ApproximateNumberOfMessagesNotVisible'] as const;

@@ -1,9 +1,9 @@
-import type { StoreCalls } from '../core/cloud/store-calls.js';
-import { MIB } from '../core/units.js';
-import { callerOf } from './calls.js';
-import type { ClientConfig } from './client.js';
-import { classify, isNotFound } from './errors.js';
-import { deleteObjects, listPage, putText, readText, s3Client } from './s3.js';
+import type { StoreCalls } from '@synkti/core/cloud/store-calls';
+import { MIB } from '@synkti/core/units';
+import { callerOf } from './calls.ts';
+import type { ClientConfig } from './client.ts';
+import { classify, isNotFound } from './errors.ts';
+import { deleteObjects, listPage, putText, readText, s3Client } from './s3.ts';
 
 /** The limit for objects that are read completely. Leases, tasks, and manifests have a few kB. */
 const MAX_BODY_BYTES = MIB;

@@ -8,14 +8,14 @@ import {
   type S3Client,
   UploadPartCommand,
 } from '@aws-sdk/client-s3';
-import { MIB } from '../core/units.js';
-import type { ClientConfig } from './client.js';
-import { type Copy, copyObject } from './copy-object.js';
-import { classify } from './errors.js';
-import { type ByteRange, crc32Text, EXECUTABLE, type ObjectName, type UploadedPart } from './object-client.js';
-import { PersistentS3Client } from './persistent-s3.js';
-import { NODE_RETRIES, type RetryPolicy } from './retry.js';
-import { deleteObjects, listPage, type ObjectPage, readChunks, s3Options } from './s3.js';
+import { MIB } from '@synkti/core/units';
+import type { ClientConfig } from './client.ts';
+import { type Copy, copyObject } from './copy-object.ts';
+import { classify } from './errors.ts';
+import { type ByteRange, crc32Text, EXECUTABLE, type ObjectName, type UploadedPart } from './object-client.ts';
+import { PersistentS3Client } from './persistent-s3.ts';
+import { NODE_RETRIES, type RetryPolicy } from './retry.ts';
+import { deleteObjects, listPage, type ObjectPage, readChunks, s3Options } from './s3.ts';
 
 export type { ByteRange, ObjectName, UploadedPart };
 

@@ -7,9 +7,9 @@
  */
 
 import { crc32, deflateRawSync, inflateRawSync } from 'node:zlib';
-import { sumOf } from '../core/sum.js';
-import type { Listing } from '../core/tasks/continuation/edits.js';
-import { MIB } from '../core/units.js';
+import { sumOf } from '@synkti/core/sum';
+import type { Listing } from '@synkti/core/tasks/continuation/edits';
+import { MIB } from '@synkti/core/units';
 
 export interface ZipEntry {
   /** A relative path with `/` separators. */

@@ -1,7 +1,7 @@
 /** An example app: a web service on six spot nodes behind a load balancer, in its own VPC. */
 import { App, CfnOutput, aws_ec2 as ec2, aws_logs as logs, RemovalPolicy, Stack, Validations } from 'aws-cdk-lib';
 import { AwsSolutionsChecks } from 'cdk-nag';
-import { SynktiCluster, Workload } from '../lib/index.js';
+import { SynktiCluster, Workload } from '../lib/index.ts';
 
 const app = new App();
 Validations.of(app).addPlugins(new AwsSolutionsChecks(app));
@@ -38,7 +38,7 @@ const cluster = new SynktiCluster(stack, 'Web', {
 const url = `http://${cluster.loadBalancer?.loadBalancerDnsName}`;
 const target = `--cluster ${cluster.clusterName} --region ${region}`;
 const outputs = {
-  Step1Request: `npx tsx scripts/request.ts ${url} ${target}`,
+  Step1Request: `node scripts/request.ts ${url} ${target}`,
   Step2Status: `node dist/synkti.mjs status ${target}`,
   Step3ReplaceANode: `node dist/synkti.mjs replace 0 ${target}`,
   Step4Delete: 'npx cdk destroy',

@@ -1,7 +1,9 @@
 /**
  * The app whose stack `synkti rehearse` deploys, unless the user has one. The build synthesizes it, so users need no CDK.
- * `tools/rehearsal/stack/default-stack.ts` edits the template for each rehearsal.
+ * `packages/rehearsal/src/stack/default-stack.ts` edits the template for each rehearsal.
  */
+
+import { ALL_ZONES, CLUSTER, STACK, subnetOf, TYPES } from '@synkti/rehearsal/app';
 import {
   App,
   DefaultStackSynthesizer,
@@ -11,8 +13,7 @@ import {
   RemovalPolicy,
   Stack,
 } from 'aws-cdk-lib';
-import { SynktiCluster, Workload } from '../lib/index.js';
-import { ALL_ZONES, CLUSTER, STACK, subnetOf, TYPES } from '../tools/rehearsal/pools.js';
+import { SynktiCluster, Workload } from '../lib/index.ts';
 
 /** @param outdir receives the template and the asset manifest, which names the bundles in `dist` */
 export function synthesizeRehearsed(outdir: string): void {

@@ -1,5 +1,5 @@
-import { endSoon } from '../tools/cli/end.js';
-import { main } from '../tools/cli/main.js';
+import { main } from '@synkti/cli';
+import { endSoon } from '@synkti/cli/end';
 
 const END_MS = 5_000;
 

@@ -1,6 +1,6 @@
 /** The CDK app that `synkti up` deploys: the stack that `init --from` exports, with the marks by which `up` recognizes it. */
 import { type App, Stack, type aws_ssm as ssm } from 'aws-cdk-lib';
-import { createCluster, type Settings } from '../examples/init/up.js';
+import { createCluster, type Settings } from '../examples/init/up.ts';
 
 export interface UpAppInput {
   readonly settings: Settings;

@@ -1,7 +1,7 @@
 /** Computes the pauses between retries. The defaults suit launch attempts. */
 
-import { randomBetween } from './rng.js';
-import type { Rng } from './time.js';
+import { randomBetween } from './rng.ts';
+import type { Rng } from './time.ts';
 
 /** The pause after the first failure. A higher value delays the fallback to on-demand capacity. */
 export const FIRST_PAUSE_MS = 500;

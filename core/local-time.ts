@@ -1,5 +1,5 @@
 /** Converts a time to the day and the minute of a time zone, with the time zone database of the JavaScript runtime. */
-import type { WallMs } from './time.js';
+import type { WallMs } from './time.ts';
 
 export interface LocalTime {
   /** 0 is Sunday. */

@@ -1,4 +1,4 @@
-import type { Rng } from './time.js';
+import type { Rng } from './time.ts';
 
 /**
  * Random numbers from a seed, for decisions, the simulator, and the fault schedules.

@@ -3,8 +3,8 @@
  * all that we write only for that release. Each entry of `SKEW` names the last release that needs it, and a test fails once that
  * is no longer the previous one. Then delete the entry with its code. core/stored/ keeps reading what it has written.
  */
-import { FORMAT } from './formats.js';
-import { hash32 } from './rng.js';
+import { FORMAT } from './formats.ts';
+import { hash32 } from './rng.ts';
 
 /** The last release that needs each of the functions and constants below. */
 export const SKEW = {

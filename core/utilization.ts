@@ -8,9 +8,9 @@
  *
  * If the boot script said that there is a dashboard, adding one would replace all nodes.
  */
-import { FORMAT } from './formats.js';
-import { isObject, jsonIn } from './text/json.js';
-import { MINUTE_MS } from './units.js';
+import { FORMAT } from './formats.ts';
+import { isObject, jsonIn } from './text/json.ts';
+import { MINUTE_MS } from './units.ts';
 
 export const DASHBOARD_KEY = 'slots/dashboard.json';
 export const UTILIZATION_KEY = 'slots/utilization.json';

@@ -1,13 +1,13 @@
 /** Lets the reconciler and the lifecycle function publish the events of deployments, and logs them for the dashboard. */
-import { endingAt, runScript } from '../aws/fallback/run.js';
-import { readCluster } from '../core/fallback/cluster-snapshot.js';
-import { type WatchResult, watchDeployment } from '../core/fallback/deployment-watch.js';
-import { readReleaseRecord } from '../core/fallback/versions.js';
-import type { StackReport } from '../core/release/deployment-events.js';
-import { after } from '../core/time.js';
-import { SECOND_MS } from '../core/units.js';
-import { type HandlerParts, ownCluster } from './host.js';
-import type { Telemetry } from './telemetry.js';
+import { endingAt, runScript } from '@synkti/aws/fallback/run';
+import { readCluster } from '@synkti/core/fallback/cluster-snapshot';
+import { type WatchResult, watchDeployment } from '@synkti/core/fallback/deployment-watch';
+import { readReleaseRecord } from '@synkti/core/fallback/versions';
+import type { StackReport } from '@synkti/core/release/deployment-events';
+import { after } from '@synkti/core/time';
+import { SECOND_MS } from '@synkti/core/units';
+import { type HandlerParts, ownCluster } from './host.ts';
+import type { Telemetry } from './telemetry.ts';
 
 /** A stack waits for its response, so it gives the events only this long. The reconciler publishes what is left. */
 const REPORT_MS = 10 * SECOND_MS;

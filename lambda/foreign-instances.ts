@@ -1,5 +1,5 @@
-import { after, type MonoMs } from '../core/time.js';
-import { MINUTE_MS } from '../core/units.js';
+import { after, type MonoMs } from '@synkti/core/time';
+import { MINUTE_MS } from '@synkti/core/units';
 
 /** The size of the cache. Events for the account's other instances arrive in bursts. */
 const MAX_ENTRIES = 2_000;

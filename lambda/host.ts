@@ -4,17 +4,17 @@
  */
 import { injectLambdaContext } from '@aws-lambda-powertools/logger/middleware';
 import middy from '@middy/core';
-import { systemClock } from '../aws/clock.js';
-import { createFallbackCloud, type OwnCalls } from '../aws/fallback/cloud.js';
-import { limited, realPause, runScript, type ScriptParts } from '../aws/fallback/run.js';
-import type { CloudResult } from '../core/cloud/calls.js';
-import type { ClusterSnapshot } from '../core/fallback/action.js';
-import { type ClusterLocation, readClusterWithRetries } from '../core/fallback/cluster-snapshot.js';
-import { onBrokenInvariant } from '../core/invariant.js';
-import { after, type Context, type MonoMs } from '../core/time.js';
-import { SECOND_MS } from '../core/units.js';
-import { environmentCredentials, readSettings, type Settings } from './settings.js';
-import { createTelemetry, type Telemetry } from './telemetry.js';
+import { systemClock } from '@synkti/aws/clock';
+import { createFallbackCloud, type OwnCalls } from '@synkti/aws/fallback/cloud';
+import { limited, realPause, runScript, type ScriptParts } from '@synkti/aws/fallback/run';
+import type { CloudResult } from '@synkti/core/cloud/calls';
+import type { ClusterSnapshot } from '@synkti/core/fallback/action';
+import { type ClusterLocation, readClusterWithRetries } from '@synkti/core/fallback/cluster-snapshot';
+import { onBrokenInvariant } from '@synkti/core/invariant';
+import { after, type Context, type MonoMs } from '@synkti/core/time';
+import { SECOND_MS } from '@synkti/core/units';
+import { environmentCredentials, readSettings, type Settings } from './settings.ts';
+import { createTelemetry, type Telemetry } from './telemetry.ts';
 
 /** The dependencies that every handler receives. Tests pass their own. */
 export interface HandlerParts extends ScriptParts {

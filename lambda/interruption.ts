@@ -4,12 +4,12 @@
  *
  * Nodes also invoke this function directly when EC2 denies them a launch, so that it launches the node for them.
  */
-import { runScript } from '../aws/fallback/run.js';
-import { fillRequestedSlot, handleInterruption, requestedSlot } from '../core/fallback/functions.js';
-import { assess } from '../core/fallback/outcome.js';
-import { callDeadline, type HandlerParts, type LambdaContext, lambdaHandler, readCluster } from './host.js';
-import { createQueueHandler, type QueueEvent } from './queue.js';
-import { countActionResults } from './telemetry.js';
+import { runScript } from '@synkti/aws/fallback/run';
+import { fillRequestedSlot, handleInterruption, requestedSlot } from '@synkti/core/fallback/functions';
+import { assess } from '@synkti/core/fallback/outcome';
+import { callDeadline, type HandlerParts, type LambdaContext, lambdaHandler, readCluster } from './host.ts';
+import { createQueueHandler, type QueueEvent } from './queue.ts';
+import { countActionResults } from './telemetry.ts';
 
 export function createInterruptionHandler(parts: HandlerParts) {
   const handleBatch = createQueueHandler(parts, (event, instanceId, snapshot, options) => {

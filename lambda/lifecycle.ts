@@ -6,20 +6,20 @@
  * The function responds to CloudFormation even if it fails, because a stack that gets no response is blocked.
  */
 
-import { deploymentCalls } from '../aws/fallback/deployment-calls.js';
-import { runScript } from '../aws/fallback/run.js';
-import { call } from '../core/cloud/script.js';
-import { readClusterWithRetries } from '../core/fallback/cluster-snapshot.js';
+import { deploymentCalls } from '@synkti/aws/fallback/deployment-calls';
+import { runScript } from '@synkti/aws/fallback/run';
+import { call } from '@synkti/core/cloud/script';
+import { readClusterWithRetries } from '@synkti/core/fallback/cluster-snapshot';
 import {
   detectFailedLaunch,
   emptyBucket,
   fillEmptySlots,
   removeAllNodes,
   untilDeleted,
-} from '../core/fallback/deployment.js';
-import { keepLargerSize } from '../core/fallback/kept-size.js';
-import { assess } from '../core/fallback/outcome.js';
-import type { RetryOptions } from '../core/fallback/retry.js';
+} from '@synkti/core/fallback/deployment';
+import { keepLargerSize } from '@synkti/core/fallback/kept-size';
+import { assess } from '@synkti/core/fallback/outcome';
+import type { RetryOptions } from '@synkti/core/fallback/retry';
 import {
   type BucketContents,
   emptyBucketResponse,
@@ -36,20 +36,20 @@ import {
   selectTypes,
   succeeded,
   withRemark,
-} from '../core/fallback/stack.js';
-import { whyTooOld } from '../core/releases.js';
-import { readTypeRequirements } from '../core/sizes/allowed-types.js';
-import { sizeOverrideText } from '../core/spec/size-override.js';
-import { specParameterName } from '../core/spec/spec.js';
-import { messageOf } from '../core/text/error-message.js';
-import { after, type Context, earliest, type MonoMs } from '../core/time.js';
-import { MINUTE_MS, SECOND_MS } from '../core/units.js';
-import { reportDeployment } from './deployment-events.js';
-import { callDeadline, type HandlerParts, type LambdaContext, lambdaHandler, ownCluster, readCluster } from './host.js';
-import { reportResponse, succeedDuringRollback, waitForProof } from './proof.js';
-import { putResponse } from './stack-response.js';
-import { countActionResults } from './telemetry.js';
-import { storeVariables } from './variables.js';
+} from '@synkti/core/fallback/stack';
+import { whyTooOld } from '@synkti/core/releases';
+import { readTypeRequirements } from '@synkti/core/sizes/allowed-types';
+import { sizeOverrideText } from '@synkti/core/spec/size-override';
+import { specParameterName } from '@synkti/core/spec/spec';
+import { messageOf } from '@synkti/core/text/error-message';
+import { after, type Context, earliest, type MonoMs } from '@synkti/core/time';
+import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { reportDeployment } from './deployment-events.ts';
+import { callDeadline, type HandlerParts, type LambdaContext, lambdaHandler, ownCluster, readCluster } from './host.ts';
+import { reportResponse, succeedDuringRollback, waitForProof } from './proof.ts';
+import { putResponse } from './stack-response.ts';
+import { countActionResults } from './telemetry.ts';
+import { storeVariables } from './variables.ts';
 
 /** How long a deployment retries its calls. If launches still fail by then, the agents and the reconciler take over. */
 const RETRY_MS = 5 * MINUTE_MS;

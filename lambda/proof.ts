@@ -3,11 +3,11 @@
  * so lib/fallback/proof.ts chains several custom resources. A stage that runs out of time responds with `PENDING`, and
  * the next one continues. Once a stage has a result, the remaining stages just pass it on.
  */
-import { runScript } from '../aws/fallback/run.js';
-import { call } from '../core/cloud/script.js';
-import { awaitProof, isDeploying, ROLLED_BACK, UNTRIED } from '../core/fallback/proof-wait.js';
-import { withRetries } from '../core/fallback/retry.js';
-import { NOT_BAKED, unreadableAlarmsText } from '../core/fallback/rollout-wait.js';
+import { runScript } from '@synkti/aws/fallback/run';
+import { call } from '@synkti/core/cloud/script';
+import { awaitProof, isDeploying, ROLLED_BACK, UNTRIED } from '@synkti/core/fallback/proof-wait';
+import { withRetries } from '@synkti/core/fallback/retry';
+import { NOT_BAKED, unreadableAlarmsText } from '@synkti/core/fallback/rollout-wait';
 import {
   failedProofResponse,
   NO_SHORTAGE,
@@ -17,11 +17,11 @@ import {
   type StackRequest,
   type StackResponse,
   succeeded,
-} from '../core/fallback/stack.js';
-import { after, type MonoMs } from '../core/time.js';
-import { SECOND_MS } from '../core/units.js';
-import { reportDeployment } from './deployment-events.js';
-import { type HandlerParts, ownCluster } from './host.js';
+} from '@synkti/core/fallback/stack';
+import { after, type MonoMs } from '@synkti/core/time';
+import { SECOND_MS } from '@synkti/core/units';
+import { reportDeployment } from './deployment-events.ts';
+import { type HandlerParts, ownCluster } from './host.ts';
 
 /** How long to retry reading the stack's status before an update is reported as failed. */
 const STATUS_RETRY_MS = 20 * SECOND_MS;

@@ -4,20 +4,20 @@
  * result, and publishes the cluster events. If a message fails, SQS delivers only that message again.
  */
 import { BatchProcessor, EventType, processPartialResponse } from '@aws-lambda-powertools/batch';
-import { runScript } from '../aws/fallback/run.js';
-import type { CloudError, CloudResult } from '../core/cloud/calls.js';
-import { call, type Script } from '../core/cloud/script.js';
-import type { ClusterSnapshot } from '../core/fallback/action.js';
-import type { ActionOptions } from '../core/fallback/carry-out.js';
-import { type InstanceEvent, readEvent } from '../core/fallback/event.js';
-import type { FallbackResult } from '../core/fallback/functions.js';
-import { assess } from '../core/fallback/outcome.js';
-import { publishEvents } from '../core/fallback/publish.js';
-import { after } from '../core/time.js';
-import { SECOND_MS } from '../core/units.js';
-import { ForeignInstances } from './foreign-instances.js';
-import { callDeadline, type HandlerParts, type LambdaContext, readCluster } from './host.js';
-import { countActionResults, countTermination } from './telemetry.js';
+import { runScript } from '@synkti/aws/fallback/run';
+import type { CloudError, CloudResult } from '@synkti/core/cloud/calls';
+import { call, type Script } from '@synkti/core/cloud/script';
+import type { ClusterSnapshot } from '@synkti/core/fallback/action';
+import type { ActionOptions } from '@synkti/core/fallback/carry-out';
+import { type InstanceEvent, readEvent } from '@synkti/core/fallback/event';
+import type { FallbackResult } from '@synkti/core/fallback/functions';
+import { assess } from '@synkti/core/fallback/outcome';
+import { publishEvents } from '@synkti/core/fallback/publish';
+import { after } from '@synkti/core/time';
+import { SECOND_MS } from '@synkti/core/units';
+import { ForeignInstances } from './foreign-instances.ts';
+import { callDeadline, type HandlerParts, type LambdaContext, readCluster } from './host.ts';
+import { countActionResults, countTermination } from './telemetry.ts';
 
 /** The part of an SQS event that the handlers use. */
 export interface QueueEvent {

@@ -1,7 +1,7 @@
 /** Reads a function's settings and credentials from its environment variables. */
-import { type Credentials, credentialsIn } from '../aws/client.js';
-import type { Lease } from '../core/fallback/lease.js';
-import { CLUSTER_NAME, specParameterName } from '../core/spec/spec.js';
+import { type Credentials, credentialsIn } from '@synkti/aws/client';
+import type { Lease } from '@synkti/core/fallback/lease';
+import { CLUSTER_NAME, specParameterName } from '@synkti/core/spec/spec';
 
 type Environment = Readonly<Record<string, string | undefined>>;
 

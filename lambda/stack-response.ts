@@ -1,7 +1,7 @@
 /** Delivers the response for a custom resource to CloudFormation, which expects it at a presigned S3 URL. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fetchFrom } from '../aws/signed-call.js';
-import { SECOND_MS } from '../core/units.js';
+import { fetchFrom } from '@synkti/aws/signed-call';
+import { SECOND_MS } from '@synkti/core/units';
 
 const MAX_ATTEMPTS = 4;
 const TIMEOUT_MS = 10 * SECOND_MS;

@@ -5,24 +5,24 @@
 import { createHash } from 'node:crypto';
 import { EC2Client } from '@aws-sdk/client-ec2';
 import { GetObjectCommand, PutObjectCommand } from '@aws-sdk/client-s3';
-import { clientOptions } from '../aws/client.js';
-import { PersistentS3Client } from '../aws/persistent-s3.js';
-import { tellState } from '../aws/post.js';
-import { NODE_RETRIES } from '../aws/retry.js';
-import { readBounded, s3Options } from '../aws/s3.js';
-import { type Room, roomOf, whyUnfit } from '../aws/tasks/room.js';
-import { answerStates, checkStates, type StateStart, type StatesParts, startState } from '../aws/tasks/states.js';
-import { queueStore } from '../aws/tasks/store.js';
-import { parseSpec } from '../core/spec/parse.js';
-import type { Spec } from '../core/spec/spec.js';
-import { BOUNDS } from '../core/tasks/queue/fields.js';
-import { workdirKey } from '../core/tasks/queue/keys.js';
-import type { TaskSpec } from '../core/tasks/queue/task.js';
-import { messageOf } from '../core/text/error-message.js';
-import { UserError } from '../core/text/user-error.js';
-import { MINUTE_MS, SECOND_MS } from '../core/units.js';
-import { lambdaHandler } from './host.js';
-import { environmentCredentials } from './settings.js';
+import { clientOptions } from '@synkti/aws/client';
+import { PersistentS3Client } from '@synkti/aws/persistent-s3';
+import { tellState } from '@synkti/aws/post';
+import { NODE_RETRIES } from '@synkti/aws/retry';
+import { readBounded, s3Options } from '@synkti/aws/s3';
+import { type Room, roomOf, whyUnfit } from '@synkti/aws/tasks/room';
+import { answerStates, checkStates, type StateStart, type StatesParts, startState } from '@synkti/aws/tasks/states';
+import { queueStore } from '@synkti/aws/tasks/store';
+import { parseSpec } from '@synkti/core/spec/parse';
+import type { Spec } from '@synkti/core/spec/spec';
+import { BOUNDS } from '@synkti/core/tasks/queue/fields';
+import { workdirKey } from '@synkti/core/tasks/queue/keys';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import { messageOf } from '@synkti/core/text/error-message';
+import { UserError } from '@synkti/core/text/user-error';
+import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { lambdaHandler } from './host.ts';
+import { environmentCredentials } from './settings.ts';
 
 /** An event from EventBridge. The schedule's events have none of these details. */
 interface Notification {

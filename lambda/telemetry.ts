@@ -4,9 +4,9 @@
  */
 import { Logger } from '@aws-lambda-powertools/logger';
 import { Metrics } from '@aws-lambda-powertools/metrics';
-import { type Assessment, ERROR_CLASSES, ERROR_METRICS } from '../core/fallback/outcome.js';
-import type { TerminationMetrics } from '../core/fallback/termination-metrics.js';
-import { METRICS, type MetricName, type MetricValues } from '../core/metrics.js';
+import { type Assessment, ERROR_CLASSES, ERROR_METRICS } from '@synkti/core/fallback/outcome';
+import type { TerminationMetrics } from '@synkti/core/fallback/termination-metrics';
+import { METRICS, type MetricName, type MetricValues } from '@synkti/core/metrics';
 
 export interface Telemetry {
   /** Writes a JSON log line. Users query the codes and the field names, so those must stay stable. */

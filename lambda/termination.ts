@@ -2,9 +2,9 @@
  * The `termination` function. It receives the state changes of instances through SQS. It cleans up after a node that
  * has stopped or terminated (core/fallback/decisions.ts), and reports the node's replacement once that is running.
  */
-import { handleStart, handleTermination } from '../core/fallback/functions.js';
-import { type HandlerParts, lambdaHandler } from './host.js';
-import { createQueueHandler } from './queue.js';
+import { handleStart, handleTermination } from '@synkti/core/fallback/functions';
+import { type HandlerParts, lambdaHandler } from './host.ts';
+import { createQueueHandler } from './queue.ts';
 
 export const createTerminationHandler = (parts: HandlerParts) =>
   createQueueHandler(parts, ({ kind, atMs, isFinal }, instanceId, snapshot, options) => {

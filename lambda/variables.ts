@@ -3,13 +3,13 @@
  * the spec. The object's key contains their digest, which the spec then refers to: see core/spec/variables.ts.
  */
 import { createHash } from 'node:crypto';
-import { runScript } from '../aws/fallback/run.js';
-import { call } from '../core/cloud/script.js';
-import { type RetryOptions, withRetries } from '../core/fallback/retry.js';
-import { failed, type StackRequest, type StackResponse, succeeded } from '../core/fallback/stack.js';
-import { Field, parsed } from '../core/spec/field.js';
-import { parseVariables, variablesInProperty, variablesKey, variablesText } from '../core/spec/variables.js';
-import type { HandlerParts } from './host.js';
+import { runScript } from '@synkti/aws/fallback/run';
+import { call } from '@synkti/core/cloud/script';
+import { type RetryOptions, withRetries } from '@synkti/core/fallback/retry';
+import { failed, type StackRequest, type StackResponse, succeeded } from '@synkti/core/fallback/stack';
+import { Field, parsed } from '@synkti/core/spec/field';
+import { parseVariables, variablesInProperty, variablesKey, variablesText } from '@synkti/core/spec/variables';
+import type { HandlerParts } from './host.ts';
 
 /** @param options how long to retry the write, because the function's permission may not have propagated yet */
 export async function storeVariables(

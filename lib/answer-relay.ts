@@ -5,21 +5,21 @@ import {
   aws_elasticloadbalancingv2 as elbv2,
 } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import { bundle } from './bundles.js';
-import { SynktiCluster } from './cluster.js';
-import type { MonitoringOptions } from './cluster-props.js';
-import { FileSource } from './files.js';
-import { LoadBalancing } from './load-balancing.js';
-import { FallbackMetrics } from './monitoring/metrics.js';
-import { affinityAdvice, allowRelay, relayWithAffinity } from './relay-affinity.js';
-import { duration, instanceTypes } from './validation/cdk-types.js';
-import { LOAD_BALANCING, monitoring } from './validation/cluster-types.js';
-import { report } from './validation/finding.js';
-import { publicModelProblems } from './validation/public-models.js';
-import { deregistrationDelayMs } from './validation/targets.js';
-import { boolean, checkTypes, having, number, objectOf, required, text } from './validation/types.js';
-import { Workload } from './workload.js';
-import type { ProcessOptions } from './workload-options.js';
+import { bundle } from './bundles.ts';
+import { SynktiCluster } from './cluster.ts';
+import type { MonitoringOptions } from './cluster-props.ts';
+import { FileSource } from './files.ts';
+import { LoadBalancing } from './load-balancing.ts';
+import { FallbackMetrics } from './monitoring/metrics.ts';
+import { affinityAdvice, allowRelay, relayWithAffinity } from './relay-affinity.ts';
+import { duration, instanceTypes } from './validation/cdk-types.ts';
+import { LOAD_BALANCING, monitoring } from './validation/cluster-types.ts';
+import { report } from './validation/finding.ts';
+import { publicModelProblems } from './validation/public-models.ts';
+import { deregistrationDelayMs } from './validation/targets.ts';
+import { boolean, checkTypes, having, number, objectOf, required, text } from './validation/types.ts';
+import { Workload } from './workload.ts';
+import type { ProcessOptions } from './workload-options.ts';
 
 /** Properties of an {@link AnswerRelay}. */
 export interface AnswerRelayProps {

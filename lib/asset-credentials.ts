@@ -1,11 +1,11 @@
 /** Applies the filter of core/text/credentials.ts to a folder that a deployment uploads. */
 import { existsSync, lstatSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { dirname, join, posix, resolve, sep } from 'node:path';
+import { credentialsProblem, mayHoldCredentials } from '@synkti/core/text/credentials';
 import { IgnoreStrategy, Stage } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import { credentialsProblem, mayHoldCredentials } from '../core/text/credentials.js';
-import { escapeGlob } from './environments.js';
-import { report } from './validation/finding.js';
+import { escapeGlob } from './environments.ts';
+import { report } from './validation/finding.ts';
 
 const IGNORE_FILE = '.synktiignore';
 

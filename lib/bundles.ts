@@ -4,7 +4,7 @@ import { dirname, isAbsolute, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { aws_s3_assets as assets } from 'aws-cdk-lib';
 import type { Construct, IConstruct } from 'constructs';
-import { allow, type Permission } from './policy.js';
+import { allow, type Permission } from './policy.ts';
 
 /** Context key for a folder with custom bundles, for users who build their own. */
 const CONTEXT_KEY = 'synkti:bundles';

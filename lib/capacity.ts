@@ -1,7 +1,7 @@
 import { type Duration, aws_ec2 as ec2, Size, SizeRoundingBehavior } from 'aws-cdk-lib';
-import { type InstanceRequirements, requireGpu } from './instance-requirements.js';
-import { architectureOf, type TaskSize, taskLimit, typesUpTo, vCpusFor } from './instance-sizes.js';
-import type { Workload } from './workload.js';
+import { type InstanceRequirements, requireGpu } from './instance-requirements.ts';
+import { architectureOf, type TaskSize, taskLimit, typesUpTo, vCpusFor } from './instance-sizes.ts';
+import type { Workload } from './workload.ts';
 
 /** A minimum number of nodes for a known peak. */
 export interface ScheduledCapacity {

@@ -12,24 +12,24 @@ import {
   Token,
 } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import { type AgentAsset, agentAsset } from './bundles.js';
-import { type Capacity, resolveCapacity } from './capacity.js';
-import type { SynktiClusterProps } from './cluster-props.js';
-import { reconcileInterval } from './failover.js';
-import { Fallback } from './fallback/fallback.js';
-import type { ProofWait } from './fallback/proof.js';
-import { bucketContents, type ChosenTypes, chosenTypes, slotsResource } from './fallback/slots.js';
-import { withImageArchitecture } from './images.js';
-import { type Machine, resolveMachine, volumeLimits } from './machine.js';
-import { defaultClusterName, specParameterName } from './names.js';
-import { keepNodePermissions } from './node/former-permissions.js';
-import { allowImageVolumes } from './node/image-volume.js';
-import { nodePermissions, outputPermission } from './node/node-permissions.js';
-import { grantVolumeKey } from './node/volume-key.js';
-import type { OwnCluster } from './own-cluster.js';
-import { addPermissions } from './policy.js';
-import { failoverDefaults } from './scaling.js';
-import { keepsTasks, LOG_RETENTION } from './storage.js';
+import { type AgentAsset, agentAsset } from './bundles.ts';
+import { type Capacity, resolveCapacity } from './capacity.ts';
+import type { SynktiClusterProps } from './cluster-props.ts';
+import { reconcileInterval } from './failover.ts';
+import { Fallback } from './fallback/fallback.ts';
+import type { ProofWait } from './fallback/proof.ts';
+import { bucketContents, type ChosenTypes, chosenTypes, slotsResource } from './fallback/slots.ts';
+import { withImageArchitecture } from './images.ts';
+import { type Machine, resolveMachine, volumeLimits } from './machine.ts';
+import { defaultClusterName, specParameterName } from './names.ts';
+import { keepNodePermissions } from './node/former-permissions.ts';
+import { allowImageVolumes } from './node/image-volume.ts';
+import { nodePermissions, outputPermission } from './node/node-permissions.ts';
+import { grantVolumeKey } from './node/volume-key.ts';
+import type { OwnCluster } from './own-cluster.ts';
+import { addPermissions } from './policy.ts';
+import { failoverDefaults } from './scaling.ts';
+import { keepsTasks, LOG_RETENTION } from './storage.ts';
 
 /** Describes the cluster's nodes, with all defaults applied. */
 export interface NodeSettings {

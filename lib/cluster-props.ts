@@ -10,13 +10,13 @@ import type {
   aws_ssm as ssm,
 } from 'aws-cdk-lib';
 import type { IConstruct } from 'constructs';
-import type { CapacityOptions } from './capacity.js';
-import type { DeploymentOptions } from './deployment-options.js';
-import type { FailoverOptions } from './failover.js';
-import type { LoadBalancing } from './load-balancing.js';
-import type { MachineOptions } from './machine.js';
-import type { Scaling } from './scaling.js';
-import type { Workload } from './workload.js';
+import type { CapacityOptions } from './capacity.ts';
+import type { DeploymentOptions } from './deployment-options.ts';
+import type { FailoverOptions } from './failover.ts';
+import type { LoadBalancing } from './load-balancing.ts';
+import type { MachineOptions } from './machine.ts';
+import type { Scaling } from './scaling.ts';
+import type { Workload } from './workload.ts';
 
 /** Properties of a {@link SynktiCluster}. */
 export interface SynktiClusterProps {

@@ -1,8 +1,8 @@
 /** Permissions for the secrets that `synkti secrets set` stores for the tasks of a cluster. */
 import { ArnFormat, Stack } from 'aws-cdk-lib';
-import { specParameterArn } from './node/launch-permissions.js';
-import type { OwnCluster } from './own-cluster.js';
-import { allow, type Permission } from './policy.js';
+import { specParameterArn } from './node/launch-permissions.ts';
+import type { OwnCluster } from './own-cluster.ts';
+import { allow, type Permission } from './policy.ts';
 
 /** core/tasks/cluster-secrets.ts has the same text. */
 export const secretPrefix = (cluster: string): string => `synkti/${cluster}/tasks/`;

@@ -26,41 +26,41 @@ import {
   type NodeSettings,
   resolveClusterName,
   resolveNodeSettings,
-} from './cluster-phases.js';
-import type { ISynktiCluster, SynktiClusterProps } from './cluster-props.js';
-import { readSecretsPermission } from './cluster-secrets.js';
-import { Deployment } from './deployment.js';
-import { clusterRule } from './events.js';
-import { withStartTimeouts } from './failover.js';
-import type { Fallback } from './fallback/fallback.js';
-import type { FallbackFunction } from './fallback/function.js';
-import type { ChosenTypes } from './fallback/slots.js';
-import { ImportedCluster, publishAttributes } from './imported-cluster.js';
-import { type Bound, LoadBalancing } from './load-balancing.js';
-import { ClusterMetrics, FallbackMetrics } from './monitoring/metrics.js';
-import { monitor } from './monitoring/monitoring.js';
-import { withBalancerHealthPort } from './node/balancer-health-port.js';
-import { BootContents } from './node/boot-contents.js';
-import { gossipGroup, nodeLaunchTemplate, templateDigest } from './node/launch-template.js';
-import { TargetPermissions } from './node/node-permissions.js';
-import { allowPeerPorts } from './node/peer-ports.js';
-import { StoredVariables } from './node/stored-variables.js';
-import { WorkloadAccess } from './node/workload-access.js';
-import { grantInspectTasks, grantManageSecrets, grantOperate, grantRead } from './operators.js';
-import { addPermissions } from './policy.js';
-import { RelayedEngines } from './relayed-engines.js';
-import { allowQueueLength, describeScaling, type Scaling, writtenScaling } from './scaling.js';
-import { specJson } from './spec-json.js';
-import { isSpecTooLong, specFits } from './spec-size.js';
-import { clusterBucket, gossipKey, keepBucket, keepsTasks, LOG_RETENTION } from './storage.js';
-import { defaultSubnets } from './subnets.js';
-import { expireTasks, grantSubmit, reconcilerTaskPermissions, taskPermissions } from './tasks.js';
-import { validateCluster } from './validation/cluster.js';
-import { ALARM, CLUSTER, checkScaling, LOAD_BALANCING, WORKLOAD } from './validation/cluster-types.js';
-import { report } from './validation/finding.js';
-import { requestMs } from './validation/targets.js';
-import { checkTypes } from './validation/types.js';
-import type { Workload } from './workload.js';
+} from './cluster-phases.ts';
+import type { ISynktiCluster, SynktiClusterProps } from './cluster-props.ts';
+import { readSecretsPermission } from './cluster-secrets.ts';
+import { Deployment } from './deployment.ts';
+import { clusterRule } from './events.ts';
+import { withStartTimeouts } from './failover.ts';
+import type { Fallback } from './fallback/fallback.ts';
+import type { FallbackFunction } from './fallback/function.ts';
+import type { ChosenTypes } from './fallback/slots.ts';
+import { ImportedCluster, publishAttributes } from './imported-cluster.ts';
+import { type Bound, LoadBalancing } from './load-balancing.ts';
+import { ClusterMetrics, FallbackMetrics } from './monitoring/metrics.ts';
+import { monitor } from './monitoring/monitoring.ts';
+import { withBalancerHealthPort } from './node/balancer-health-port.ts';
+import { BootContents } from './node/boot-contents.ts';
+import { gossipGroup, nodeLaunchTemplate, templateDigest } from './node/launch-template.ts';
+import { TargetPermissions } from './node/node-permissions.ts';
+import { allowPeerPorts } from './node/peer-ports.ts';
+import { StoredVariables } from './node/stored-variables.ts';
+import { WorkloadAccess } from './node/workload-access.ts';
+import { grantInspectTasks, grantManageSecrets, grantOperate, grantRead } from './operators.ts';
+import { addPermissions } from './policy.ts';
+import { RelayedEngines } from './relayed-engines.ts';
+import { allowQueueLength, describeScaling, type Scaling, writtenScaling } from './scaling.ts';
+import { specJson } from './spec-json.ts';
+import { isSpecTooLong, specFits } from './spec-size.ts';
+import { clusterBucket, gossipKey, keepBucket, keepsTasks, LOG_RETENTION } from './storage.ts';
+import { defaultSubnets } from './subnets.ts';
+import { expireTasks, grantSubmit, reconcilerTaskPermissions, taskPermissions } from './tasks.ts';
+import { validateCluster } from './validation/cluster.ts';
+import { ALARM, CLUSTER, checkScaling, LOAD_BALANCING, WORKLOAD } from './validation/cluster-types.ts';
+import { report } from './validation/finding.ts';
+import { requestMs } from './validation/targets.ts';
+import { checkTypes } from './validation/types.ts';
+import type { Workload } from './workload.ts';
 
 /**
  * A cluster of EC2 spot instances that survives interruptions. An interrupted node launches its replacement, drains,

@@ -1,8 +1,9 @@
 /** Translates the options of containers and health checks into their form in the spec. */
+
+import type { ContainerSettingsSpec, HealthCommandSpec, HealthSpec, SidecarSpec } from '@synkti/core/spec/spec';
 import { type aws_ecr_assets as ecrAssets, type aws_ecs as ecs, SizeRoundingBehavior } from 'aws-cdk-lib';
-import type { ContainerSettingsSpec, HealthCommandSpec, HealthSpec, SidecarSpec } from '../core/spec/spec.js';
-import type { Open } from './open.js';
-import type { CommandHealthCheck, CommonContainerSettings, HealthCheck, Sidecar } from './workload-options.js';
+import type { Open } from './open.ts';
+import type { CommandHealthCheck, CommonContainerSettings, HealthCheck, Sidecar } from './workload-options.ts';
 
 interface WithImage extends CommonContainerSettings {
   readonly image: string | ecrAssets.DockerImageAsset;

@@ -1,4 +1,6 @@
 /** The alarms that can fail a deployment, and its part of the spec. core/release/rollout.ts has the rules. */
+
+import type { DeploymentSpec } from '@synkti/core/spec/spec';
 import {
   Annotations,
   AspectPriority,
@@ -12,13 +14,12 @@ import {
   Stack,
 } from 'aws-cdk-lib';
 import { Dependable, type IConstruct } from 'constructs';
-import type { DeploymentSpec } from '../core/spec/spec.js';
-import type { DeploymentOptions } from './deployment-options.js';
-import { maxBakeTime, type ProofWait } from './fallback/proof.js';
-import { ClusterMetrics, relayedErrors } from './monitoring/metrics.js';
-import type { OwnCluster } from './own-cluster.js';
-import { addPermissions, allow, type Permission } from './policy.js';
-import type { Open } from './workload.js';
+import type { DeploymentOptions } from './deployment-options.ts';
+import { maxBakeTime, type ProofWait } from './fallback/proof.ts';
+import { ClusterMetrics, relayedErrors } from './monitoring/metrics.ts';
+import type { OwnCluster } from './own-cluster.ts';
+import { addPermissions, allow, type Permission } from './policy.ts';
+import type { Open } from './workload.ts';
 
 const SERVER_ERROR_PERCENT = 5;
 /** With fewer requests in a minute, a single error would exceed the percentage. */

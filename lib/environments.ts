@@ -1,6 +1,6 @@
 /**
  * The programs of a virtual environment work only where it was created, but a task can import its packages. States have
- * the rule of `synkti submit`, which tools/client/tasks/upload/environments.ts explains. A test compares the two.
+ * the rule of `synkti submit`, which packages/jobs/src/tasks/upload/environments.ts explains. A test compares the two.
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { join, posix } from 'node:path';

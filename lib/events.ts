@@ -1,6 +1,6 @@
 /** Rules for the events that the fallback functions publish. docs/events.md describes the events. */
 import { aws_events as events } from 'aws-cdk-lib';
-import type { ISynktiCluster } from './cluster-props.js';
+import type { ISynktiCluster } from './cluster-props.ts';
 
 export const EVENT_SOURCE = 'synkti';
 

@@ -1,5 +1,5 @@
 import { Duration } from 'aws-cdk-lib';
-import type { Workload } from './workload.js';
+import type { Workload } from './workload.ts';
 
 /**
  * The response to a rebalance recommendation. AWS sends it when the risk of an interruption is higher, often without an

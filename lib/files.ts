@@ -1,9 +1,9 @@
 import { aws_s3_assets as assets, type aws_s3 as s3 } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import { excludeCredentials } from './asset-credentials.js';
-import { allow, type Permission } from './policy.js';
-import { bucketType } from './validation/cdk-types.js';
-import { checkTypes, text } from './validation/types.js';
+import { excludeCredentials } from './asset-credentials.ts';
+import { allow, type Permission } from './policy.ts';
+import { bucketType } from './validation/cdk-types.ts';
+import { checkTypes, text } from './validation/types.ts';
 
 /** Files that a node downloads before it joins the cluster, such as a model, data, or a program. */
 export interface WorkloadFiles {

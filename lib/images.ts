@@ -8,9 +8,9 @@ import {
   Tokenization,
 } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import type { CapacityOptions } from './capacity.js';
-import { isFixed } from './spec-size.js';
-import type { Workload } from './workload.js';
+import type { CapacityOptions } from './capacity.ts';
+import { isFixed } from './spec-size.ts';
+import type { Workload } from './workload.ts';
 
 /** A private repository in ECR. Each part can contain tokens. */
 export interface EcrLocation {

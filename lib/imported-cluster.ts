@@ -13,13 +13,13 @@ import {
   aws_ssm as ssm,
 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
-import type { ISynktiCluster } from './cluster-props.js';
-import { clusterRule } from './events.js';
-import { attributesParameterName, specParameterName } from './names.js';
-import { RELEASE } from './release.js';
-import type { Scaling } from './scaling.js';
-import { TASK_FEATURES } from './task-features.js';
-import { grantSubmit } from './tasks.js';
+import type { ISynktiCluster } from './cluster-props.ts';
+import { clusterRule } from './events.ts';
+import { attributesParameterName, specParameterName } from './names.ts';
+import { RELEASE } from './release.ts';
+import type { Scaling } from './scaling.ts';
+import { TASK_FEATURES } from './task-features.ts';
+import { grantSubmit } from './tasks.ts';
 
 /**
  * Writes the parameter that {@link ImportedCluster} reads. All releases select its items by position, so new ones go at

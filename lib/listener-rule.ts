@@ -5,7 +5,7 @@
  */
 import { AspectPriority, Aspects, aws_elasticloadbalancingv2 as elbv2, Token } from 'aws-cdk-lib';
 import type { Construct, IConstruct } from 'constructs';
-import { report } from './validation/finding.js';
+import { report } from './validation/finding.ts';
 
 const MAX_VALUES = 5;
 const LAST_PRIORITY = 50_000;

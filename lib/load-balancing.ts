@@ -10,11 +10,11 @@ import {
   Validations,
 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
-import { addRule } from './listener-rule.js';
-import { closeUnprotectedPaths, isPublicListener, protectedConditions } from './model-paths.js';
-import { targetHealthCheck } from './target-health.js';
-import { duration } from './validation/cdk-types.js';
-import { report, within } from './validation/finding.js';
+import { addRule } from './listener-rule.ts';
+import { closeUnprotectedPaths, isPublicListener, protectedConditions } from './model-paths.ts';
+import { targetHealthCheck } from './target-health.ts';
+import { duration } from './validation/cdk-types.ts';
+import { report, within } from './validation/finding.ts';
 import {
   boolean,
   checkTypes,
@@ -24,8 +24,8 @@ import {
   objectOf,
   type Properties,
   required,
-} from './validation/types.js';
-import type { Workload } from './workload.js';
+} from './validation/types.ts';
+import type { Workload } from './workload.ts';
 
 /** Health check and deregistration of the nodes in a load balancer. */
 export interface TargetOptions {

@@ -1,8 +1,8 @@
+import type { RootVolumeSpec } from '@synkti/core/spec/spec';
 import { aws_ec2 as ec2, type aws_kms as kms, Size, SizeRoundingBehavior } from 'aws-cdk-lib';
-import type { RootVolumeSpec } from '../core/spec/spec.js';
-import type { Capacity } from './capacity.js';
-import { gpuMemoryMiB } from './validation/gpu-memory.js';
-import type { Workload } from './workload.js';
+import type { Capacity } from './capacity.ts';
+import { gpuMemoryMiB } from './validation/gpu-memory.ts';
+import type { Workload } from './workload.ts';
 
 /** An HTTP proxy for the HTTPS connections of the nodes. */
 export interface ProxyOptions {

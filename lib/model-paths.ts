@@ -6,8 +6,8 @@
  */
 import { aws_elasticloadbalancingv2 as elbv2, Lazy, Stack } from 'aws-cdk-lib';
 import type { Construct, IConstruct } from 'constructs';
-import { report } from './validation/finding.js';
-import type { Workload } from './workload.js';
+import { report } from './validation/finding.ts';
+import type { Workload } from './workload.ts';
 
 const PROTECTED_PREFIX = '/v1/';
 const PROTECTED_PATHS = `${PROTECTED_PREFIX}*`;

@@ -7,12 +7,12 @@ import {
   type aws_ssm as ssm,
 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
-import { manageSecretsPermissions } from './cluster-secrets.js';
-import { ec2Arn, launchPermissions, serviceRoleArn, specParameterArn, tagsOf } from './node/launch-permissions.js';
-import { SERVICE_ROLES, volumeKeyPermissions } from './node/volume-key.js';
-import type { OwnCluster } from './own-cluster.js';
-import { acknowledgeWildcards, allow, type Permission } from './policy.js';
-import { inspectPermissions } from './tasks.js';
+import { manageSecretsPermissions } from './cluster-secrets.ts';
+import { ec2Arn, launchPermissions, serviceRoleArn, specParameterArn, tagsOf } from './node/launch-permissions.ts';
+import { SERVICE_ROLES, volumeKeyPermissions } from './node/volume-key.ts';
+import type { OwnCluster } from './own-cluster.ts';
+import { acknowledgeWildcards, allow, type Permission } from './policy.ts';
+import { inspectPermissions } from './tasks.ts';
 
 /** The folders that commands read. The others contain files of workloads and the log of the load balancer. */
 const FOLDERS = ['slots/', 'launches/', 'incidents/', 'final-logs/', 'tasks/'];

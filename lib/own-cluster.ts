@@ -5,8 +5,8 @@ import type {
   aws_sqs as sqs,
 } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import type { ISynktiCluster, SynktiClusterProps } from './cluster-props.js';
-import type { Workload } from './workload.js';
+import type { ISynktiCluster, SynktiClusterProps } from './cluster-props.ts';
+import type { Workload } from './workload.ts';
 
 /** What the parts of a cluster know of it. Imported clusters have none of these parts. */
 export interface OwnCluster extends Construct, ISynktiCluster {

@@ -1,11 +1,11 @@
 /** What a relay needs to call the nodes of its engines directly: their addresses, a way to them, and a port for hints. */
 import { aws_ec2 as ec2 } from 'aws-cdk-lib';
-import type { SynktiCluster } from './cluster.js';
-import { RELAY_NAMESPACE } from './monitoring/metrics.js';
-import { allow } from './policy.js';
-import type { Finding } from './validation/finding.js';
-import { Workload } from './workload.js';
-import type { ProcessOptions } from './workload-options.js';
+import type { SynktiCluster } from './cluster.ts';
+import { RELAY_NAMESPACE } from './monitoring/metrics.ts';
+import { allow } from './policy.ts';
+import type { Finding } from './validation/finding.ts';
+import { Workload } from './workload.ts';
+import type { ProcessOptions } from './workload-options.ts';
 
 /** agent/relay/peers.ts listens on this port. */
 const HINT_PORT = 7948;

@@ -7,10 +7,10 @@
  * balancer therefore do not get the flag, and vLLM itself refuses the paths with status 403.
  */
 import { Token } from 'aws-cdk-lib';
-import type { Bound } from './load-balancing.js';
-import { countsAsPublic } from './model-paths.js';
-import type { Finding } from './validation/finding.js';
-import type { Workload, WrittenWorkload } from './workload.js';
+import type { Bound } from './load-balancing.ts';
+import { countsAsPublic } from './model-paths.ts';
+import type { Finding } from './validation/finding.ts';
+import type { Workload, WrittenWorkload } from './workload.ts';
 
 const FLAG = '--enable-scale-out';
 /** The makers' images, also in a mirror. vLLM does not start with a flag that it lacks, so other images get none. */

@@ -1,10 +1,10 @@
+import type { ScalingMetric, ScalingSpec, ScheduledMinimum } from '@synkti/core/spec/spec';
 import { Duration, type aws_iam as iam, type aws_sqs as sqs } from 'aws-cdk-lib';
-import type { ScalingMetric, ScalingSpec, ScheduledMinimum } from '../core/spec/spec.js';
-import type { Capacity } from './capacity.js';
-import type { FailoverOptions } from './failover.js';
-import { addPermissions, allow } from './policy.js';
-import { checkTypes, number, objectOf } from './validation/types.js';
-import { DEFAULT_TASKS_PER_NODE, type Workload } from './workload.js';
+import type { Capacity } from './capacity.ts';
+import type { FailoverOptions } from './failover.ts';
+import { addPermissions, allow } from './policy.ts';
+import { checkTypes, number, objectOf } from './validation/types.ts';
+import { DEFAULT_TASKS_PER_NODE, type Workload } from './workload.ts';
 
 /** Times between a change of the load and a change of the size. If targets differ, the longest times apply. */
 export interface ScalingOptions {

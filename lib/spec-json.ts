@@ -2,6 +2,8 @@
  * The cluster's spec as JSON. It uses the types of core/, so an incompatible change of the format does not compile.
  * jsii compiles lib/ alone, so only types are imported. test/lib/spec-json.test.ts reads the result with core's parser.
  */
+
+import type { DeploymentSpec, LaunchSpec, PolicySpec, PoolSpec, Spec } from '@synkti/core/spec/spec';
 import {
   type Duration,
   type aws_ec2 as ec2,
@@ -14,13 +16,12 @@ import {
   type aws_secretsmanager as secretsmanager,
   Token,
 } from 'aws-cdk-lib';
-import type { DeploymentSpec, LaunchSpec, PolicySpec, PoolSpec, Spec } from '../core/spec/spec.js';
-import type { Capacity } from './capacity.js';
-import type { FailoverOptions } from './failover.js';
-import { type Machine, rootVolumeSpec } from './machine.js';
-import { GOSSIP_PORT } from './names.js';
-import type { WrittenScaling } from './scaling.js';
-import type { Open, WrittenWorkload } from './workload.js';
+import type { Capacity } from './capacity.ts';
+import type { FailoverOptions } from './failover.ts';
+import { type Machine, rootVolumeSpec } from './machine.ts';
+import { GOSSIP_PORT } from './names.ts';
+import type { WrittenScaling } from './scaling.ts';
+import type { Open, WrittenWorkload } from './workload.ts';
 
 interface WrittenLaunch extends Omit<LaunchSpec, 'pools'> {
   /** A number if a token represents the list. */

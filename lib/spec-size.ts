@@ -3,9 +3,9 @@
  * usually has, and with the greatest length that it can have.
  */
 import { CfnParameter, CfnResource, Intrinsic, Stack, Tokenization } from 'aws-cdk-lib';
-import type { Capacity } from './capacity.js';
-import { DEFAULT_MAX_TYPES } from './instance-requirements.js';
-import type { Finding } from './validation/finding.js';
+import type { Capacity } from './capacity.ts';
+import { DEFAULT_MAX_TYPES } from './instance-requirements.ts';
+import type { Finding } from './validation/finding.ts';
 
 /** Two lengths in bytes. */
 export interface Length {

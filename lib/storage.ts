@@ -8,9 +8,9 @@ import {
   Validations,
 } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import type { SynktiClusterProps } from './cluster-props.js';
-import { REPORT_PREFIXES } from './node/node-permissions.js';
-import type { Workload } from './workload.js';
+import type { SynktiClusterProps } from './cluster-props.ts';
+import { REPORT_PREFIXES } from './node/node-permissions.ts';
+import type { Workload } from './workload.ts';
 
 export const LOG_RETENTION = logs.RetentionDays.THREE_MONTHS;
 

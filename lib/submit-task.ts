@@ -9,12 +9,12 @@ import {
   Tokenization,
 } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import { excludeCredentials } from './asset-credentials.js';
-import type { BatchTask } from './batch-task.js';
-import type { SynktiCluster } from './cluster.js';
-import { excludeEnvironments } from './environments.js';
-import { statesFunction } from './fallback/states.js';
-import { type Finding, report } from './validation/finding.js';
+import { excludeCredentials } from './asset-credentials.ts';
+import type { BatchTask } from './batch-task.ts';
+import type { SynktiCluster } from './cluster.ts';
+import { excludeEnvironments } from './environments.ts';
+import { statesFunction } from './fallback/states.ts';
+import { type Finding, report } from './validation/finding.ts';
 
 /** Properties of a {@link SynktiSubmitTask}. */
 export interface SynktiSubmitTaskProps extends sfn.TaskStateBaseProps {

@@ -1,6 +1,6 @@
 /** Derives the health check of a target group from that of its workload, so that both agree on a slow response. */
 import { Duration, type aws_elasticloadbalancingv2 as elbv2, Token } from 'aws-cdk-lib';
-import type { CommandHealthCheck, HealthCheck } from './workload-options.js';
+import type { CommandHealthCheck, HealthCheck } from './workload-options.ts';
 
 /** The ranges that AWS accepts. The lower ends are also our defaults, because they detect a failed node soonest. */
 const TIMEOUT_S = [2, 120] as const;

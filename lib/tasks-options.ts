@@ -1,5 +1,5 @@
 import type { Duration, aws_ecr as ecr, aws_ecs as ecs, aws_iam as iam, Size, aws_s3 as s3 } from 'aws-cdk-lib';
-import type { WorkloadFiles } from './files.js';
+import type { WorkloadFiles } from './files.ts';
 
 /** An image for tasks, from a private ECR repository. */
 export interface TaskImage {

@@ -4,12 +4,12 @@
  */
 import { Duration, aws_iam as iam, Stack, type aws_s3 as s3 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
-import type { ISynktiCluster } from './cluster-props.js';
-import { decryptPermissions } from './files.js';
-import { attributesParameterName } from './names.js';
-import { pullPermissions } from './node/node-permissions.js';
-import { acknowledgeWildcards, allow, type Permission } from './policy.js';
-import type { TasksOptions } from './tasks-options.js';
+import type { ISynktiCluster } from './cluster-props.ts';
+import { decryptPermissions } from './files.ts';
+import { attributesParameterName } from './names.ts';
+import { pullPermissions } from './node/node-permissions.ts';
+import { acknowledgeWildcards, allow, type Permission } from './policy.ts';
+import type { TasksOptions } from './tasks-options.ts';
 
 /** Prefix of all objects in the queue. */
 const TASKS = 'tasks/';

@@ -6,12 +6,12 @@ import {
   type aws_s3 as s3,
   type aws_secretsmanager as secretsmanager,
 } from 'aws-cdk-lib';
-import { readObjects } from './files.js';
-import type { Permission } from './policy.js';
-import { bucketType, secretType } from './validation/cdk-types.js';
-import type { Finding } from './validation/finding.js';
-import { checkTypes, text } from './validation/types.js';
-import type { ContainerOptions, ContainerSettings } from './workload-options.js';
+import { readObjects } from './files.ts';
+import type { Permission } from './policy.ts';
+import { bucketType, secretType } from './validation/cdk-types.ts';
+import type { Finding } from './validation/finding.ts';
+import { checkTypes, text } from './validation/types.ts';
+import type { ContainerOptions, ContainerSettings } from './workload-options.ts';
 
 /**
  * The source of an LLM's weights.

@@ -1,3 +1,4 @@
+import type { ProcessWorkload } from '@synkti/core/spec/spec';
 import type {
   Duration,
   aws_ec2 as ec2,
@@ -8,8 +9,7 @@ import type {
   Size,
   aws_secretsmanager as secretsmanager,
 } from 'aws-cdk-lib';
-import type { ProcessWorkload } from '../core/spec/spec.js';
-import type { WorkloadFiles } from './files.js';
+import type { WorkloadFiles } from './files.ts';
 
 /**
  * The settings of all health checks. The agent uses each of them. A target group that the cluster creates uses `path`,

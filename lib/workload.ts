@@ -1,5 +1,5 @@
+import type { ContainerWorkload, ProcessWorkload, TasksWorkload } from '@synkti/core/spec/spec';
 import { Duration, type aws_ecs as ecs, SizeRoundingBehavior } from 'aws-cdk-lib';
-import type { ContainerWorkload, ProcessWorkload, TasksWorkload } from '../core/spec/spec.js';
 import {
   type Container,
   secretArns,
@@ -11,18 +11,18 @@ import {
   writtenHealthCommand,
   writtenSettings,
   writtenSidecar,
-} from './container.js';
-import type { WorkloadFiles } from './files.js';
-import { criuFiles, writtenSuspend } from './node/criu.js';
-import { portRange } from './node/peer-ports.js';
-import type { TaskUsers } from './node/task-users.js';
-import type { Open } from './open.js';
-import type { Permission } from './policy.js';
-import type { TasksOptions } from './tasks-options.js';
-import type { Finding } from './validation/finding.js';
-import { checkTypes } from './validation/types.js';
-import { CONTAINER, PROCESS, TASKS, VLLM } from './validation/workload-types.js';
-import { COMPILE_CACHE, hubModelOf, memoryAdvice, modelServer, type VllmOptions, vllmServer } from './vllm.js';
+} from './container.ts';
+import type { WorkloadFiles } from './files.ts';
+import { criuFiles, writtenSuspend } from './node/criu.ts';
+import { portRange } from './node/peer-ports.ts';
+import type { TaskUsers } from './node/task-users.ts';
+import type { Open } from './open.ts';
+import type { Permission } from './policy.ts';
+import type { TasksOptions } from './tasks-options.ts';
+import type { Finding } from './validation/finding.ts';
+import { checkTypes } from './validation/types.ts';
+import { CONTAINER, PROCESS, TASKS, VLLM } from './validation/workload-types.ts';
+import { COMPILE_CACHE, hubModelOf, memoryAdvice, modelServer, type VllmOptions, vllmServer } from './vllm.ts';
 import {
   type ContainerOptions,
   type HealthCheck,
@@ -30,7 +30,7 @@ import {
   type Sidecar,
   StopWhen,
   type WorkloadOptions,
-} from './workload-options.js';
+} from './workload-options.ts';
 
 /**
  * A program or batch tasks that the nodes run.

@@ -5,8 +5,8 @@
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { jsonIn } from '../core/text/json.js';
-import { bundledVulnerabilities, isReport } from './sbom.js';
+import { jsonIn } from '@synkti/core/text/json';
+import { bundledVulnerabilities, isReport } from './sbom.ts';
 
 const root = join(import.meta.dirname, '..');
 

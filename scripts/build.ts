@@ -4,10 +4,11 @@
  */
 import { chmod, copyFile, mkdir, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { basename, dirname, join, relative, resolve } from 'node:path';
+import { basename, dirname, join, relative } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { EMBEDDED_NAMES, embeddedFile } from '@synkti/embedded';
+import { transferProgram } from '@synkti/embedded/transfer-program';
 import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild';
-import { EMBEDDED_NAMES, embeddedFile } from '../tools/embedded/files.js';
 import {
   fewerErrorClasses,
   noCredentialChain,
@@ -16,9 +17,8 @@ import {
   plainTunnels,
   sdkImports,
   sdkSchemas,
-} from './esbuild-plugins.js';
-import { type BundledPackage, sbomOf } from './sbom.js';
-import { transferProgram } from './transfer-program.js';
+} from './esbuild-plugins.ts';
+import { type BundledPackage, sbomOf } from './sbom.ts';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const dist = join(root, 'dist');
@@ -58,22 +58,9 @@ const common: BuildOptions = {
 const compiledLib: Plugin = {
   name: 'compiled-lib',
   setup: (esbuild) => {
-    esbuild.onResolve({ filter: /\/lib\/index\.js$/ }, ({ resolveDir }) =>
-      [resolve(root), join(root, 'tools', 'temporary')].includes(resolveDir)
-        ? { path: './lib/index.js', external: true }
-        : null,
+    esbuild.onResolve({ filter: /^\..*\/index\.ts$/ }, ({ resolveDir, path }) =>
+      join(resolveDir, path) === join(root, 'lib/index.ts') ? { path: './lib/index.js', external: true } : null,
     );
-  },
-};
-
-/** Loading a module of core/ has no effects, so a bundle can leave out the tables of those that it does not use. */
-const pureCore: Plugin = {
-  name: 'pure-core',
-  setup: (esbuild) => {
-    esbuild.onResolve({ filter: /^\..*\.js$/ }, ({ resolveDir, path }) => {
-      const file = join(resolveDir, path).replace(/js$/, 'ts');
-      return file.startsWith(join(root, 'core/')) ? { path: file, sideEffects: false } : null;
-    });
   },
 };
 
@@ -97,7 +84,7 @@ interface Group {
 
 const groups: readonly Group[] = [
   {
-    entry: ['bin/synkti.ts', 'tools/local/main.ts', 'tools/cli/python/main.ts'],
+    entry: ['bin/synkti.ts', 'packages/local-cluster/src/main.ts', 'packages/cli/src/python/main.ts'],
     out: ['synkti.mjs', 'local-cluster.mjs', 'python-bridge.mjs'],
     // Split into chunks, so that each command loads only its own code.
     options: {
@@ -124,15 +111,18 @@ const groups: readonly Group[] = [
     out: LAMBDAS.map((name) => `lambda/${name}/index.mjs`),
     options: {
       ...ON_AWS,
-      plugins: [fewerErrorClasses, noEventStreams, noSpareClasses, plainTunnels, ...(ON_AWS.plugins ?? []), pureCore],
+      plugins: [fewerErrorClasses, noEventStreams, noSpareClasses, plainTunnels, ...(ON_AWS.plugins ?? [])],
     },
   },
   { entry: 'agent/relay/main.ts', out: 'relay.mjs', options: { minify: true } },
   // The command line starts sim-worker.mjs as a worker thread.
-  { entry: ['tools/sim/campaign/worker.ts', 'tools/sim/index.ts'], out: ['sim-worker.mjs', 'sim.mjs'] },
+  {
+    entry: ['packages/simulator/src/campaign/worker.ts', 'packages/simulator/api/index.ts'],
+    out: ['sim-worker.mjs', 'sim.mjs'],
+  },
   // The package's entry point. It and temporary.mjs share a chunk, so that both export the same TemporaryClusterError.
   {
-    entry: ['index.ts', 'tools/temporary/index.ts'],
+    entry: ['index.ts', 'lib/temporary/index.ts'],
     out: ['index.mjs', 'temporary.mjs'],
     options: {
       splitting: true,
@@ -143,7 +133,7 @@ const groups: readonly Group[] = [
   },
   // Programs for the nodes of a rehearsal.
   {
-    entry: PROGRAMS.map((name) => `tools/rehearsal/programs/${name}.ts`),
+    entry: PROGRAMS.map((name) => `packages/rehearsal/src/programs/${name}.ts`),
     out: PROGRAMS.map((name) => `${name}.mjs`),
     options: { banner: {} },
   },

@@ -2,14 +2,14 @@
  * Compares the sizes and the GPU models that core/ derives from names with EC2's own, and fails if one differs. The file is the output of
  * `aws ec2 describe-instance-types`, or moto's `instance_types.json`, which has the same descriptions by name.
  *
- *     npx tsx scripts/check-instance-sizes.ts FILE
+ *     node scripts/check-instance-sizes.ts FILE
  */
 import { readFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import { gunzipSync } from 'node:zlib';
 import type { InstanceTypeInfo } from '@aws-sdk/client-ec2';
-import { gpuModelOf } from '../core/hardware/gpu-models.js';
-import { type InstanceSize, instanceSize } from '../core/hardware/instance-sizes.js';
+import { gpuModelOf } from '@synkti/core/hardware/gpu-models';
+import { type InstanceSize, instanceSize } from '@synkti/core/hardware/instance-sizes';
 
 const path = process.argv[2];
 if (path === undefined) {

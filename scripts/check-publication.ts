@@ -1,6 +1,6 @@
 /** The first step of the release workflow. It fails while the package has placeholders. */
 import { readFileSync } from 'node:fs';
-import { publicationProblems } from './publication.js';
+import { publicationProblems } from './publication.ts';
 
 const read = (name: string): string => readFileSync(new URL(`../${name}`, import.meta.url), 'utf8');
 const problems = publicationProblems({

@@ -1,10 +1,10 @@
 /**
  * Writes docs/images/live-page.webp, the picture in docs/rehearsal.md: a rehearsal in which EC2 interrupts three nodes.
- * Run it after `npm run build` with `npx tsx scripts/live-page-picture.ts`. It needs Chromium.
+ * Run it after `npm run build` with `node scripts/live-page-picture.ts`. It needs Chromium.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { IMAGES, withRehearsalPage } from './rehearsal-page.js';
+import { IMAGES, withRehearsalPage } from './rehearsal-page.ts';
 
 const SIZE = { width: 1280, height: 600 };
 /** Traffic before, between, and after the interruptions. */

@@ -1,8 +1,8 @@
 /** Runs a rehearsal of the built command line, and shows its live page in Chromium, for the pictures of the manual. */
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
+import { launchBrowser } from '@synkti/testing/browser';
 import type { Page, ViewportSize } from 'playwright-core';
-import { launchBrowser } from '../test/browser.js';
 
 const ROOT = join(import.meta.dirname, '..');
 export const IMAGES = join(ROOT, 'docs/images');

@@ -5,17 +5,17 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { GetCommandInvocationCommand, SendCommandCommand } from '@aws-sdk/client-ssm';
-import { describeInstances } from '../aws/describe.js';
-import { nodeView } from '../aws/ec2.js';
-import { TAG } from '../core/cloud/tags.js';
-import { isServing } from '../core/slots/nodes.js';
-import { messageOf } from '../core/text/error-message.js';
-import { printable } from '../core/text/printable.js';
-import { UserError } from '../core/text/user-error.js';
-import { openSession, type Session } from '../tools/client/account/session.js';
-import { isRehearsal } from '../tools/client/up/emulated-bootstrap.js';
+import { describeInstances } from '@synkti/aws/describe';
+import { nodeView } from '@synkti/aws/ec2';
+import { openSession, type Session } from '@synkti/client';
+import { isRehearsal } from '@synkti/client/up';
+import { TAG } from '@synkti/core/cloud/tags';
+import { isServing } from '@synkti/core/slots/nodes';
+import { messageOf } from '@synkti/core/text/error-message';
+import { printable } from '@synkti/core/text/printable';
+import { UserError } from '@synkti/core/text/user-error';
 
-const USAGE = 'Usage: npx tsx scripts/request.ts URL --cluster NAME [--region REGION] [--profile PROFILE]';
+const USAGE = 'Usage: node scripts/request.ts URL --cluster NAME [--region REGION] [--profile PROFILE]';
 const WAIT_SECONDS = 60;
 
 function readArguments() {

@@ -1,7 +1,7 @@
 /**
- * Writes `tools/emulator/cloudformation/resource-types.json` from AWS's published resource schemas. To update it:
+ * Writes `packages/emulator/src/cloudformation/resource-types.json` from AWS's published resource schemas. To update it:
  *
- *     npm install --no-save @aws-cdk/aws-service-spec && npx tsx scripts/resource-types.ts
+ *     npm install --no-save @aws-cdk/aws-service-spec && node scripts/resource-types.ts
  *
  * Each type has four parts, separated by semicolons: the identifiers in the value of `Ref`, the ARN without its partition
  * (`*` is the Region or the account of the stack), the properties that cannot be changed, and the attributes that are lists.
@@ -41,5 +41,5 @@ const types = schemas.map((schema): [string, string] => [
   ].join(';'),
 ]);
 types.sort(([a], [b]) => (a < b ? -1 : 1));
-const path = new URL('../tools/emulator/cloudformation/resource-types.json', import.meta.url);
+const path = new URL('../packages/emulator/src/cloudformation/resource-types.json', import.meta.url);
 writeFileSync(path, `${JSON.stringify(Object.fromEntries(types), null, 2)}\n`);

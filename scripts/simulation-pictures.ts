@@ -1,17 +1,17 @@
 /**
  * Writes docs/images/simulation-*.webp: three charts from the report of `synkti simulate`, with their titles and notes.
- * Run it after `npm run build` with `npx tsx scripts/simulation-pictures.ts`. It needs Chromium.
+ * Run it after `npm run build` with `node scripts/simulation-pictures.ts`. It needs Chromium.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { launchBrowser } from '@synkti/testing/browser';
 import type { Page } from 'playwright-core';
-import { launchBrowser } from '../test/browser.js';
-import { IMAGES } from './rehearsal-page.js';
+import { IMAGES } from './rehearsal-page.ts';
 
-/** The IDs of the charts in tools/sim/report. */
+/** The IDs of the charts in packages/simulator/src/report. */
 const CHARTS = ['cost', 'migration', 'prices'];
 /** The window is higher than the page, so that no chart has to be scrolled into view. */
 const SIZE = { width: 880, height: 6_000 };

@@ -1,8 +1,9 @@
 /** The last screen of `npm start`, from the JSON report of a rehearsal that has passed. */
+
+import { type Report, summaryText } from '@synkti/client/checks';
+import { countText } from '@synkti/core/text/format';
+import type { TaskStory } from '@synkti/rehearsal/setup';
 import pc from 'picocolors';
-import { countText } from '../core/text/format.js';
-import { type Report, summaryText } from '../tools/client/checks/report.js';
-import type { TaskStory } from '../tools/rehearsal/tasks/stories.js';
 
 export interface StartReport extends Pick<Report, 'passed' | 'checks' | 'incidents' | 'traffic'> {
   readonly tasks: { readonly each: readonly TaskStory[] };

@@ -8,7 +8,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { type StartReport, startSummary } from './start-summary.js';
+import { type StartReport, startSummary } from './start-summary.ts';
 
 const REHEARSAL = [
   ...['dist/synkti.mjs', 'rehearse', '--nodes', '4', '--notice', '12s', '--interrupt', '0,1@6s'],

@@ -1,12 +1,12 @@
 /**
  * Writes docs/images/task-timeline.png: the timeline of a rehearsed task, whose first node EC2 interrupts, and whose second
- * node fails without notice. Run it after `npm run build` with `npx tsx scripts/task-timeline-picture.ts`. It needs
+ * node fails without notice. Run it after `npm run build` with `node scripts/task-timeline-picture.ts`. It needs
  * Chromium and Python.
  */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { IMAGES, withRehearsalPage } from './rehearsal-page.js';
+import { IMAGES, withRehearsalPage } from './rehearsal-page.ts';
 
 const SIZE = { width: 880, height: 900 };
 const MARGIN = 10;

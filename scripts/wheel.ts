@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { messageOf } from '../core/text/error-message.js';
+import { messageOf } from '@synkti/core/text/error-message';
 
 const root = join(import.meta.dirname, '..');
 const args = process.argv.slice(2);

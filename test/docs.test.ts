@@ -2,17 +2,17 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
+import { programFor } from '@synkti/cli';
+import { missingToolAdvice } from '@synkti/core/tasks/missing-tool';
+import { splitCommand } from '@synkti/core/text/split-command';
+import { LONG } from '@synkti/testing/campaign';
+import { commandsIn } from '@synkti/testing/commands';
 import type { Command } from 'commander';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { missingToolAdvice } from '../core/tasks/missing-tool.js';
-import { splitCommand } from '../core/text/split-command.js';
-import { programFor } from '../tools/cli/main.js';
-import { LONG } from './campaign.js';
-import { commandsIn } from './commands.js';
-import { documents, sources } from './sources.js';
+import { documents, sources } from './sources.ts';
 
 const ROOT = join(import.meta.dirname, '..');
-const pages = documents().filter(({ path }) => path !== 'API.md' && path !== 'tools/emulator/README.md');
+const pages = documents().filter(({ path }) => path !== 'API.md' && path !== 'packages/emulator/README.md');
 
 const anchorsOf = (text: string): string[] => [
   ...headingAnchorsOf(text),
@@ -197,10 +197,10 @@ it.each([
   ['Kuhn-Munkres (Hungarian)', 'core/placement/plan.ts'],
   ["Banker's algorithm", 'core/safety/check.ts'],
   ['partial, or no recovery', 'core/placement/evacuate.ts'],
-  ['RAII', 'tools/temporary/cluster.ts'],
+  ['RAII', 'lib/temporary/cluster.ts'],
   ['stateless failover', 'core/slots/provisioning.ts'],
   ['peer-to-peer discovery', 'core/gossip/gossip.ts'],
-  ['Ornstein-Uhlenbeck', 'tools/sim/market/synthetic.ts'],
+  ['Ornstein-Uhlenbeck', 'packages/simulator/src/market/synthetic.ts'],
 ])('leads from the README to the method "%s", and on to %s', (method, file) => {
   expect(textOf('README.md')).toContain('](docs/design/methods.md)');
   const sections = textOf('docs/design/methods.md').toLowerCase().split('\n## ');

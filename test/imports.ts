@@ -1,13 +1,14 @@
 /**
- * Defines which folders may import which. Reads the specifiers of import, export-from, and dynamic import from the source text.
- * The formatter starts each statement on a new line, so this needs no parser.
+ * Checks the rules for imports that `exports` and the linter can't express. It reads the specifiers from the source text. The
+ * formatter starts each statement on a new line, so this needs no parser.
  */
 import { posix } from 'node:path';
-import type { Source } from './sources.js';
+import { fileURLToPath } from 'node:url';
+import { isTest, ROOT, type Source } from './sources.ts';
 
 export interface Import {
   readonly specifier: string;
-  /** The path of the imported file from the root, or `synkti` for this package; null for other packages. */
+  /** The path of the imported file from the root. It is null for a library. */
   readonly target: string | null;
   readonly typeOnly: boolean;
   /** The file is imported during a call, and not when the program loads. */
@@ -31,152 +32,21 @@ export function importsOf({ path, text }: Source): Import[] {
 }
 
 function importOf(from: string, specifier: string, typeOnly: boolean): Import {
-  if (!specifier.startsWith('.')) return { specifier, target: specifier === 'synkti' ? specifier : null, typeOnly };
-  const target = posix.normalize(posix.join(posix.dirname(from), specifier)).replace(/\.js$/, '.ts');
-  return { specifier, target, typeOnly };
+  if (specifier.startsWith('.')) return { specifier, target: posix.join(posix.dirname(from), specifier), typeOnly };
+  if (!specifier.startsWith('@synkti/')) return { specifier, target: null, typeOnly };
+  return { specifier, target: posix.relative(ROOT, fileURLToPath(import.meta.resolve(specifier))), typeOnly };
 }
 
-interface Rule {
-  /** Folders or files that the folder may import in addition to its own files. */
-  readonly may: readonly string[];
-  /** Files from which it may import only types. */
-  readonly types?: readonly string[];
-  readonly packages: boolean;
-  /** The alternative that the message suggests. */
-  readonly instead: string;
-}
+/** Returns the folder of a file's workspace, or '.' for the published package. */
+const packageOf = (path: string): string => /^(core|aws|agent|lambda|packages\/[^/]+)\//.exec(path)?.[1] ?? '.';
 
-/** These may import all files. Every other folder needs a rule. */
-const UNRESTRICTED = ['test', 'scripts', 'vitest.config.ts'];
-
-const RULES: Readonly<Record<string, Rule>> = {
-  core: {
-    may: [],
-    packages: false,
-    instead:
-      'core/ imports nothing outside core/: request an effect from the host, and take time and randomness from Context.',
-  },
-  aws: { may: ['core'], packages: true, instead: 'aws/ may import only core/: let the caller pass in the rest.' },
-  agent: {
-    may: ['core', 'aws'],
-    packages: true,
-    instead: 'agent/ may import core/ and aws/: move what it shares with lambda/ there.',
-  },
-  lambda: {
-    may: ['core', 'aws'],
-    packages: true,
-    instead: 'lambda/ may import core/ and aws/: move what it shares with agent/ or tools/ there.',
-  },
-  lib: {
-    may: ['core/text/credentials.ts'],
-    types: ['core/spec/spec.ts', 'core/metrics.ts'],
-    packages: true,
-    instead:
-      'lib/ may import core/text/credentials.ts, and `import type` from core/spec/spec.ts and core/metrics.ts: name agent/ and lambda/ by the path of their bundles.',
-  },
-  'tools/embedded': {
-    may: [],
-    packages: true,
-    instead: 'tools/embedded/ imports no other folder: it names each program by its path.',
-  },
-  'tools/files': {
-    may: ['core'],
-    packages: true,
-    instead: 'tools/files/ may import only core/: it parses the text of a file, and the caller reads the file.',
-  },
-  'tools/sim': {
-    may: ['core', 'tools/embedded', 'tools/files'],
-    packages: true,
-    instead:
-      'tools/sim/ may import only core/, tools/embedded/, and tools/files/: move the shared decision into core/.',
-  },
-  'tools/client': {
-    may: ['core', 'aws', 'tools/embedded', 'tools/files'],
-    packages: true,
-    instead:
-      'tools/client/ may import core/, aws/, tools/embedded/, and tools/files/: it reads no flags and prints nothing.',
-  },
-  'tools/temporary': {
-    may: ['core', 'aws', 'tools/client', 'lib/index.ts'],
-    packages: true,
-    instead:
-      'tools/temporary/ may import core/, aws/, tools/client/ and lib/index.ts: it uses the construct as an app does.',
-  },
-  'tools/emulator': {
-    may: [
-      'core/time.ts',
-      'core/rng.ts',
-      'core/loopback.ts',
-      'core/result.ts',
-      'core/units.ts',
-      'core/text/error-message.ts',
-      'aws/behavior.ts',
-      'aws/zip.ts',
-      'aws/sha256.ts',
-      'aws/emulator-keys.ts',
-      'tools/embedded',
-    ],
-    packages: true,
-    instead:
-      'tools/emulator/ contains nothing specific to Synkti: it may import only the general files that its rule lists.',
-  },
-  'tools/local': {
-    may: ['core', 'aws', 'tools/client', 'tools/emulator/parts.ts'],
-    packages: true,
-    instead:
-      'tools/local/ may import core/, aws/, tools/client/, and tools/emulator/parts.ts: it loads no whole emulator.',
-  },
-  'tools/rehearsal': {
-    may: ['core', 'aws', 'tools/client', 'tools/embedded', 'tools/files', 'tools/local', 'tools/emulator/index.ts'],
-    packages: true,
-    instead:
-      'tools/rehearsal/ may import core/, aws/, tools/client/, tools/embedded/, tools/files/, tools/local/, and tools/emulator/index.ts.',
-  },
-  'tools/cli': {
-    may: ['core', 'aws', 'tools/client', 'tools/files', 'tools/rehearsal', 'tools/sim'],
-    packages: true,
-    instead: 'tools/cli/ may import core/, aws/, tools/client/, tools/files/, tools/rehearsal/, and tools/sim/.',
-  },
-  'index.ts': {
-    may: ['lib/index.ts', 'tools/temporary'],
-    packages: true,
-    instead: 'index.ts may import lib/index.ts and tools/temporary/: it only exports them.',
-  },
-  bin: {
-    may: ['tools/cli', 'lib/index.ts', 'tools/rehearsal/pools.ts', 'examples/init/up.ts', 'synkti'],
-    packages: true,
-    instead:
-      'bin/ may import tools/cli/, lib/index.ts or the package, tools/rehearsal/pools.ts, and examples/init/up.ts: it only starts programs.',
-  },
-  examples: {
-    may: ['synkti'],
-    packages: true,
-    instead: "examples/ import 'synkti', as a user's app does.",
-  },
-};
-
-/** Returns one sentence for each import that violates the rule of its folder. */
-export function violations(files: readonly Source[]): string[] {
-  return files.flatMap((file) => {
-    if (UNRESTRICTED.some((folder) => isIn(file.path, folder))) return [];
-    const [folder, rule] = Object.entries(RULES).find(([name]) => isIn(file.path, name)) ?? [];
-    if (folder === undefined || rule === undefined) {
-      return [`${file.path} is in a folder without a rule. Add one to test/imports.ts and docs/architecture.md.`];
-    }
-    return importsOf(file)
-      .filter((found) => !isAllowed(folder, rule, found))
-      .map(({ specifier }) => `${file.path} imports '${specifier}'. ${rule.instead}`);
-  });
-}
-
-const isIn = (path: string, folder: string): boolean => path === folder || path.startsWith(`${folder}/`);
-
-function isAllowed(folder: string, rule: Rule, { target, typeOnly }: Import): boolean {
-  if (target === null) return rule.packages;
-  if (isIn(target, folder)) return true;
-  if (typeOnly && rule.types?.includes(target)) return true;
-  return rule.may.some((allowed) => isIn(target, allowed));
-}
+/** Node.js applies `exports` only to imports by name. Returns one sentence for each relative import that avoids them. */
+export const escapingImports = (files: readonly Source[]): string[] =>
+  files.flatMap((file) =>
+    importsOf(file)
+      .filter(({ specifier, target }) => specifier.startsWith('.') && packageOf(target ?? '') !== packageOf(file.path))
+      .map(({ specifier }) => `${file.path} imports '${specifier}' from another package. Import that package by name.`),
+  );
 
 /** The folders of agent/, from the lowest layer to the highest. Each may import only itself and those before it. */
 const AGENT_LAYERS = [
@@ -197,45 +67,34 @@ const AGENT_LAYERS = [
   ...['tasks', 'host', 'monitoring', 'start', '.'],
 ].map((folder) => posix.join('agent', folder));
 
-/** The same for core/. Here a layer includes its subfolders. */
+/** The same for core/, the client, and the jobs. Here a layer includes its subfolders. */
 const CORE_LAYERS = [
   ...['text', '.', 'hardware', 'spec', 'sizes', 'engine', 'relay', 'deadline', 'stop', 'placement', 'safety', 'cloud'],
   ...['interruption', 'drain', 'gossip', 'slots', 'release', 'scaling', 'tasks', 'node', 'fallback'],
 ].map((folder) => posix.join('core', folder));
 
-/** The same for tools/client/, where a layer includes its subfolders too. */
 const CLIENT_LAYERS = [
-  ...[
-    '.',
-    'advice',
-    'local',
-    'account',
-    'stacks',
-    'view',
-    'incidents',
-    'cluster',
-    'change',
-    'savings',
-    'checks',
-    'drill',
-    'verify',
-  ],
-  ...['doctor', 'criu', 'up', 'tasks', 'run', 'calls', 'status', 'page', 'archive', 'end-to-end'],
-].map((folder) => posix.join('tools/client', folder));
+  ...['.', 'advice', 'local', 'account', 'stacks', 'view', 'incidents', 'cluster', 'change', 'savings', 'checks'],
+  ...['doctor', 'up'],
+].map((folder) => posix.join('packages/client/src', folder));
 
-const LAYERED = ['core', 'agent', 'tools/client'];
-const LAYERS = [...CORE_LAYERS, ...AGENT_LAYERS, ...CLIENT_LAYERS];
+const JOB_LAYERS = ['.', 'criu', 'tasks', 'run', 'calls', 'status'].map((folder) =>
+  posix.join('packages/jobs/src', folder),
+);
+
+const LAYERED = /^(core|agent|packages\/(client|jobs)\/src)\//;
+const LAYERS = [...CORE_LAYERS, ...AGENT_LAYERS, ...CLIENT_LAYERS, ...JOB_LAYERS];
 
 function layerOf(path: string): number {
   // A reader of stored forms is in the layer of its subject.
   const folder = posix.dirname(path.replace(/^core\/stored\//, 'core/'));
-  return LAYERS.indexOf(/^(core|tools\/client)\/[^/]+/.exec(folder)?.[0] ?? folder);
+  return LAYERS.indexOf(/^(core|packages\/[^/]+\/src)\/[^/]+/.exec(folder)?.[0] ?? folder);
 }
 
 /** Returns one sentence for each import that leads to a higher layer, and for each file outside the layers. */
 export function upwardImports(files: readonly Source[]): string[] {
   return files.flatMap((file) => {
-    if (!LAYERED.some((folder) => isIn(file.path, folder))) return [];
+    if (!LAYERED.test(file.path) || isTest(file.path)) return [];
     if (layerOf(file.path) < 0) return [`${file.path} is in a folder without a layer. Add one to test/imports.ts.`];
     return importsOf(file)
       .filter(({ target }) => target !== null && layerOf(target) > layerOf(file.path))

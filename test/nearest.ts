@@ -1,6 +1,6 @@
 /** Selects the tests that watch mode runs after a change. */
-import { importsOf } from './imports.js';
-import type { Source } from './sources.js';
+import { importsOf } from './imports.ts';
+import type { Source } from './sources.ts';
 
 /** Returns the files that import each file. Ignores imports of types, because they do not exist at run time. */
 function importersOf(files: readonly Source[]): ReadonlyMap<string, readonly string[]> {

@@ -1,6 +1,7 @@
 /** Lists the skipped tests with their reasons after Vitest's own summary. */
+
+import { isFound, PROGRAM_TAGS } from '@synkti/testing/programs';
 import type { Reporter, TestModule } from 'vitest/node';
-import { isFound, PROGRAM_TAGS } from './programs.js';
 
 export class SkippedReporter implements Reporter {
   onTestRunEnd(modules: readonly TestModule[]): void {

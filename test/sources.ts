@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-const ROOT = fileURLToPath(new URL('..', import.meta.url));
+export const ROOT = fileURLToPath(new URL('..', import.meta.url));
 
 /** Folders at the root that contain no source of this project. */
 const NOT_SOURCE = /^(\..*|node_modules|dist|coverage|cdk\.out)$/;
@@ -22,13 +22,15 @@ export interface Source {
 }
 
 /** All TypeScript files in these folders. @throws Error if a folder does not exist */
-export function sources(folders: readonly string[] = rootEntries()): Source[] {
-  return folders
-    .flatMap((folder) => pathsUnder(folder))
-    .map((path) => ({ path, text: readFileSync(join(ROOT, path), 'utf8') }));
-}
+export const sources = (folders?: readonly string[]): Source[] =>
+  sourcePaths(folders).map((path) => ({ path, text: readFileSync(join(ROOT, path), 'utf8') }));
 
-export function pathsUnder(folder: string): string[] {
+export const sourcePaths = (folders: readonly string[] = rootEntries()): string[] => folders.flatMap(pathsUnder);
+
+/** True for tests and their helpers. */
+export const isTest = (path: string): boolean => /(^|\/)test\/|^packages\/testing\//.test(path);
+
+function pathsUnder(folder: string): string[] {
   if (folder.endsWith('.ts')) return [folder];
   return readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' })
     .map((entry) => `${folder}/${entry.replaceAll('\\', '/')}`)
@@ -38,7 +40,7 @@ export function pathsUnder(folder: string): string[] {
 
 /** The documents that users read. */
 export const documents = (): Source[] =>
-  ['README.md', 'CONTRIBUTING.md', 'SECURITY.md', 'API.md', 'tools/emulator/README.md', ...markdownIn('docs')].map(
+  ['README.md', 'CONTRIBUTING.md', 'SECURITY.md', 'API.md', 'packages/emulator/README.md', ...markdownIn('docs')].map(
     (path) => ({
       path,
       text: readFileSync(join(ROOT, path), 'utf8'),

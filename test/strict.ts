@@ -1,4 +1,4 @@
 /** Makes a broken invariant fail the test or the fault schedule that broke it. */
-import { throwOnBrokenInvariants } from '../core/invariant.js';
+import { throwOnBrokenInvariants } from '@synkti/core/invariant';
 
 throwOnBrokenInvariants();

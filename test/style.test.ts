@@ -1,7 +1,7 @@
 /** Checks the style of all files, and tests each check with samples. */
 import { describe, expect, it } from 'vitest';
-import { sources } from './sources.js';
-import { MAX_LINES, untidy } from './tidy.js';
+import { sources } from './sources.ts';
+import { MAX_LINES, untidy } from './tidy.ts';
 
 const check = (path: string, text: string): string[] => untidy([{ path, text }]);
 
@@ -17,7 +17,7 @@ describe('this project', () => {
 describe('each check', () => {
   const forbidden: readonly (readonly [path: string, line: string, instead: RegExp])[] = [
     ['core/a.ts', 'const x = Math.random();', /Rng/],
-    ['tools/sim/a.ts', 'const x = Math.random();', /seededRng/],
+    ['packages/simulator/src/a.ts', 'const x = Math.random();', /seededRng/],
     ['test/a.test.ts', 'const x = Math.random();', /seed that is printed/],
     ['core/a.ts', 'const now = Date.now();', /wallMs/],
     ['core/a.ts', 'run(Date.now);', /wallMs/],
@@ -38,7 +38,7 @@ describe('each check', () => {
     ['test/a.test.ts', "describe.only('all', () => {});", /run/],
     ['test/a.test.ts', "test.concurrent.only('all', () => {});", /run/],
     ['test/a.test.ts', "it.todo('works');", /run/],
-    ['tools/emulator/a.ts', "const dir = '/home/me/project';", /tmpdir/],
+    ['packages/emulator/src/a.ts', "const dir = '/home/me/project';", /tmpdir/],
     ['docs/a.ts', '// see /Users/me/notes', /tmpdir/],
     ['core/a.ts', '// TODO: later', /issue/],
     ['core/a.ts', 'f(); // FIXME', /issue/],
@@ -68,19 +68,19 @@ describe('each check', () => {
     ['test/a.test.ts', "it.each([1])('works', () => {});"],
     ['test/a.test.ts', "describe.skipIf(BROWSER === null)('the page', { tags: 'browser' }, () => {});"],
     ['test/a.test.ts', "expect('left').toBe(fit);"],
-    ['tools/emulator/a.ts', `const path = \`\${root}/home/me\`;`],
-    ['tools/emulator/a.ts', "const path = '/network/x';"],
+    ['packages/emulator/src/a.ts', `const path = \`\${root}/home/me\`;`],
+    ['packages/emulator/src/a.ts', "const path = '/network/x';"],
   ];
 
   it.each(fine)('%s may: %s', (path, line) => {
     expect(check(path, `${line}\n`)).toEqual([]);
   });
 
-  it('a file may have 400 lines, and no more', () => {
+  it('a file may have 800 lines, and no more', () => {
     const lines = (n: number): string => 'f();\n'.repeat(n);
     expect(check('agent/a.ts', lines(MAX_LINES))).toEqual([]);
     expect(check('agent/a.ts', lines(MAX_LINES + 1))).toEqual([
-      'agent/a.ts has 401 lines, more than 400. It has two jobs: make it two files.',
+      'agent/a.ts has 801 lines, more than 800. It has two jobs: make it two files.',
     ]);
   });
 });

@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { sources } from './sources.js';
-import { SUITES, suiteNamed, suiteOf } from './suites.js';
+import { sources } from './sources.ts';
+import { SUITES, suiteNamed, suiteOf } from './suites.ts';
 
-const quick = sources(['test']).filter(({ path }) => path.endsWith('.test.ts') && suiteOf(path) === 'quick');
+const quick = sources().filter(({ path }) => path.endsWith('.test.ts') && suiteOf(path) === 'quick');
 
 it('.ci/run runs each suite once', () => {
   const script = readFileSync(new URL('../.ci/run', import.meta.url), 'utf8');
@@ -13,8 +13,10 @@ it('.ci/run runs each suite once', () => {
 
 it('refuses an unknown suite', () => expect(() => suiteNamed('slow')).toThrow('Use one of: quick, computing'));
 
-it.each(['core', 'aws', 'agent', 'lambda', 'lib', 'tools', 'scripts', 'dst'])('npm test covers %s', (folder) => {
-  expect(quick.some(({ path }) => path.startsWith(`test/${folder}/`))).toBe(true);
+const FOLDERS = ['core', 'aws', 'agent', 'lambda', 'packages/cli', 'test/lib', 'test/scripts', 'test/dst'];
+
+it.each(FOLDERS)('npm test covers %s', (folder) => {
+  expect(quick.some(({ path }) => path.startsWith(`${folder}/`))).toBe(true);
 });
 
 // CI runs the quick suite only without these programs, so such a test would never run.

@@ -6,11 +6,11 @@ export const SUITES = ['quick', 'computing', 'rehearsals', 'processes'] as const
 export type Suite = (typeof SUITES)[number];
 
 /** These simulate or synthesize, and pass however little CPU time they get. */
-const COMPUTING = /^test\/(bench|core|dst|formats|lib|released)\//;
+const COMPUTING = /^core\/|^test\/(bench|dst|formats|lib|released)\//;
 /** These lie among them, but start the emulator or other programs, which have real time limits. */
 const IN_REAL_TIME = /^test\/lib\/(company-apps|doctor-app|lease|monitoring\/alarms|node\/[\w-]+|up|up-advice)\.long/;
 /** These start whole clusters with shortened times, and some of their checks fail on an overloaded machine. */
-const REHEARSALS = /^test\/(integ|tools\/rehearsal)\/|^test\/tools\/temporary\/local\./;
+const REHEARSALS = /^packages\/rehearsal\/|^test\/integ\/|^test\/temporary\/local\./;
 
 /** @param path the path of a test file from the root of the project */
 export function suiteOf(path: string): Suite {

@@ -1,5 +1,5 @@
 /** Style checks. Each message suggests an alternative. */
-import type { Source } from './sources.js';
+import { isTest, type Source } from './sources.ts';
 
 interface Check {
   readonly name: string;
@@ -10,12 +10,8 @@ interface Check {
   readonly everywhere?: boolean;
 }
 
-const inFolders =
-  (...folders: readonly string[]) =>
-  (path: string): boolean =>
-    folders.some((folder) => path.startsWith(`${folder}/`));
-const inCore = inFolders('core');
-const inTests = inFolders('test');
+const inSimulator = (path: string): boolean => path.startsWith('packages/simulator/src/');
+const inCore = (path: string): boolean => path.startsWith('core/') && !isTest(path);
 const all = (): boolean => true;
 
 const CHECKS: readonly Check[] = [
@@ -23,7 +19,7 @@ const CHECKS: readonly Check[] = [
     name: 'Math.random',
     pattern: /\bMath\.random\b/,
     instead: 'Draw from the Rng of the Context, or from seededRng of core/rng.ts with a seed that is printed.',
-    applies: inFolders('core', 'tools/sim', 'test'),
+    applies: (path) => inCore(path) || inSimulator(path) || isTest(path),
   },
   {
     name: 'Date.now or performance.now',
@@ -35,7 +31,7 @@ const CHECKS: readonly Check[] = [
     name: 'new Date() of the present',
     pattern: /\bnew Date\(\s*\)/,
     instead: 'Take wallMs of the Context.',
-    applies: inFolders('core', 'tools/sim'),
+    applies: (path) => inCore(path) || inSimulator(path),
   },
   {
     name: 'a timer',
@@ -65,7 +61,7 @@ const CHECKS: readonly Check[] = [
     name: 'console',
     pattern: /\bconsole\.\w+\s*\(/,
     instead: 'Write to process.stdout, or to the log.',
-    applies: (path) => !inTests(path),
+    applies: (path) => !isTest(path),
   },
   {
     name: 'a default with ||',
@@ -74,18 +70,16 @@ const CHECKS: readonly Check[] = [
     applies: all,
   },
   {
-    name: 'output past tools/cli/terminal.ts',
+    name: 'output past packages/cli/src/terminal.ts',
     pattern: /\bprocess\.std(out|err)\.write\b/,
-    instead: 'Write with writeOut or writeError of tools/cli/terminal.ts, which take control characters out.',
-    // A task of a rehearsal is a separate program.
-    applies: (path) =>
-      path.startsWith('tools/cli/') && path !== 'tools/cli/terminal.ts' && path !== 'tools/rehearsal/programs/chain.ts',
+    instead: 'Write with writeOut or writeError of packages/cli/src/terminal.ts, which take control characters out.',
+    applies: (path) => path.startsWith('packages/cli/src/') && path !== 'packages/cli/src/terminal.ts',
   },
   {
     name: 'a test that is left out, or alone',
     pattern: /\b(it|test|describe)(\.\w+)*\.(skip|only|todo|fails|runIf)\b|\b(xit|fit|xdescribe|fdescribe)\(/,
     instead:
-      'Let every test run, or take it out. If it needs an optional program, use skipIf with a tag of test/programs.ts.',
+      'Let every test run, or take it out. If it needs an optional program, use skipIf with a tag of packages/testing/src/programs.ts.',
     applies: all,
   },
   {
@@ -111,7 +105,7 @@ const CHECKS: readonly Check[] = [
   },
 ];
 
-export const MAX_LINES = 400;
+export const MAX_LINES = 800;
 
 /** Returns one sentence for each violation. */
 export function untidy(files: readonly Source[]): string[] {

@@ -63,6 +63,6 @@ jobs:
           python-version: "3.15"
       - run: npm ci
       - run: pip install .
-      - run: npx tsx test/integ/journeys/one-address.ts
+      - run: node test/integ/journeys/one-address.ts
       - if: ${{ !cancelled() }}
         run: npm test

@@ -14,7 +14,7 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 26
-      - run: npm ci && npx tsx scripts/check-publication.ts
+      - run: npm ci && node scripts/check-publication.ts
   checks:
     needs: placeholders
     uses: ./.github/workflows/ci.yml

@@ -2,10 +2,11 @@
  * The agent's log. It writes one JSON object per line to standard output, where systemd or a rehearsal collects it. It
  * also keeps the latest lines in memory, so that the agent can upload them as its final log without a log shipper.
  */
+
+import { onBrokenInvariant } from '@synkti/core/invariant';
+import type { LogFields, LogLevel } from '@synkti/core/log';
 import pino from 'pino';
-import { onBrokenInvariant } from '../../core/invariant.js';
-import type { LogFields, LogLevel } from '../../core/log.js';
-import { nodeMask } from './node-mask.js';
+import { nodeMask } from './node-mask.ts';
 
 export interface Log {
   /** @param code a stable name for the event, such as `agent-started`, by which users and tools search the log */

@@ -1,4 +1,4 @@
-import { SecretMask } from '../../core/text/secret-mask.js';
+import { SecretMask } from '@synkti/core/text/secret-mask';
 
 /**
  * Has each secret that this agent has given to a program, including values that were rotated since. It applies to the

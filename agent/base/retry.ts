@@ -1,9 +1,9 @@
-import { pause } from '../../aws/pause.js';
-import { backoffMs } from '../../core/backoff.js';
-import type { Result } from '../../core/result.js';
-import { RECOVERED_LINE, stalledLine } from '../../core/text/boot-report.js';
-import type { Rng } from '../../core/time.js';
-import type { Log } from './log.js';
+import { pause } from '@synkti/aws/pause';
+import { backoffMs } from '@synkti/core/backoff';
+import type { Result } from '@synkti/core/result';
+import { RECOVERED_LINE, stalledLine } from '@synkti/core/text/boot-report';
+import type { Rng } from '@synkti/core/time';
+import type { Log } from './log.ts';
 
 const FIRST_BACKOFF_MS = 250;
 /** A higher value puts less load on AWS during an outage, but the node then takes longer to start after the outage. */

@@ -2,11 +2,11 @@
  * Resolves the secret references of workloads and tasks (core/spec/secrets.ts) to environment variables. The values
  * must never appear in a log, an error message, or a command line.
  */
-import { pause } from '../../aws/pause.js';
-import { failure, type Result, success } from '../../core/result.js';
-import type { WorkloadSpec } from '../../core/spec/spec.js';
-import type { Log } from './log.js';
-import { nodeMask } from './node-mask.js';
+import { pause } from '@synkti/aws/pause';
+import { failure, type Result, success } from '@synkti/core/result';
+import type { WorkloadSpec } from '@synkti/core/spec/spec';
+import type { Log } from './log.ts';
+import { nodeMask } from './node-mask.ts';
 
 export type ReadSecret = (reference: string) => Promise<Result<string>>;
 

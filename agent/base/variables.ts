@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
-import type { Cloud } from '../../aws/cloud.js';
-import { failure, type Result, success } from '../../core/result.js';
-import type { Spec, WorkloadSpec } from '../../core/spec/spec.js';
-import { parseVariables, variablesKey, withVariables } from '../../core/spec/variables.js';
+import type { Cloud } from '@synkti/aws/cloud';
+import { failure, type Result, success } from '@synkti/core/result';
+import type { Spec, WorkloadSpec } from '@synkti/core/spec/spec';
+import { parseVariables, variablesKey, withVariables } from '@synkti/core/spec/variables';
 
 const TIMEOUT_MS = 10_000;
 

@@ -6,13 +6,13 @@
  */
 import { createHash } from 'node:crypto';
 import { basename, dirname } from 'node:path';
-import type { ContainerSettingsSpec, ContainerWorkload } from '../../core/spec/spec.js';
-import { MIB } from '../../core/units.js';
-import type { Access } from '../roles/access.js';
-import { hostConfig } from './docker-host-config.js';
-import type { DriverContext } from './driver.js';
-import { listeningHost, localHost, secondAddress } from './node-address.js';
-import type { Variables } from './supervise.js';
+import type { ContainerSettingsSpec, ContainerWorkload } from '@synkti/core/spec/spec';
+import { MIB } from '@synkti/core/units';
+import type { Access } from '../roles/access.ts';
+import { hostConfig } from './docker-host-config.ts';
+import type { DriverContext } from './driver.ts';
+import { listeningHost, localHost, secondAddress } from './node-address.ts';
+import type { Variables } from './supervise.ts';
 
 export const LABEL = { workload: 'synkti.workload', configHash: 'synkti.make' } as const;
 

@@ -3,18 +3,18 @@
  * a container. container.ts puts them in order, and container-stop.ts stops a container.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FAILED_PULL } from '../../core/cloud/tags.js';
-import { failure, type Result, success } from '../../core/result.js';
-import type { ContainerWorkload } from '../../core/spec/spec.js';
-import { MINUTE_MS, SECOND_MS } from '../../core/units.js';
-import { nodeMask } from '../base/node-mask.js';
-import { type ContainerConfig, LABEL } from './container-config.js';
-import { withoutStatus } from './docker-call.js';
-import type { Container } from './docker-containers.js';
-import type { DockerEngine } from './docker-engine.js';
-import type { RegistryLogin } from './docker-images.js';
-import type { DriverContext } from './driver.js';
-import { processStat } from './process-group.js';
+import { FAILED_PULL } from '@synkti/core/cloud/tags';
+import { failure, type Result, success } from '@synkti/core/result';
+import type { ContainerWorkload } from '@synkti/core/spec/spec';
+import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { nodeMask } from '../base/node-mask.ts';
+import { type ContainerConfig, LABEL } from './container-config.ts';
+import { withoutStatus } from './docker-call.ts';
+import type { Container } from './docker-containers.ts';
+import type { DockerEngine } from './docker-engine.ts';
+import type { RegistryLogin } from './docker-images.ts';
+import type { DriverContext } from './driver.ts';
+import { processStat } from './process-group.ts';
 
 /** The number of a workload's existing containers that one adoption inspects at most. */
 const MAX_CANDIDATES = 20;

@@ -8,10 +8,10 @@
  */
 import { futimesSync, statSync, writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MIB, SECOND_MS } from '../../core/units.js';
-import type { DockerEngine } from './docker-engine.js';
-import type { OutputPart } from './docker-streams.js';
-import { type LogFile, openLogFile } from './log-file.js';
+import { MIB, SECOND_MS } from '@synkti/core/units';
+import type { DockerEngine } from './docker-engine.ts';
+import type { OutputPart } from './docker-streams.ts';
+import { type LogFile, openLogFile } from './log-file.ts';
 
 /** How far one stream has been copied. A timestamp alone is not enough, because all parts of a long line share one. */
 interface StreamPosition {

@@ -1,13 +1,13 @@
 /** Lists the processes inside a container and sends signals to them, so that program-signals.ts can stop containers. */
 import { constants } from 'node:os';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import type { ExitStatus } from '../../core/stop/state.js';
-import { SECOND_MS } from '../../core/units.js';
-import type { DockerEngine } from './docker-engine.js';
-import { parseExitStatus, processOwner, readExitStatus } from './exit-status.js';
-import { readProcFile, sendSignal } from './process-group.js';
-import { trackProcessTree } from './process-tree.js';
-import type { SignalTarget } from './program-signals.js';
+import type { ExitStatus } from '@synkti/core/stop/state';
+import { SECOND_MS } from '@synkti/core/units';
+import type { DockerEngine } from './docker-engine.ts';
+import { parseExitStatus, processOwner, readExitStatus } from './exit-status.ts';
+import { readProcFile, sendSignal } from './process-group.ts';
+import { trackProcessTree } from './process-tree.ts';
+import type { SignalTarget } from './program-signals.ts';
 
 /**
  * Returns a running container's processes. Returns null if the container is not running, or if the agent cannot see its

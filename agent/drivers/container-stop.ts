@@ -5,13 +5,13 @@
  * it cannot, as with Docker Desktop, it asks Docker to stop the container, which signals only the first process.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { killedAfterTimeout, killedWithoutDocker, type StopOutcome } from '../../core/stop/outcome.js';
-import { SECOND_MS } from '../../core/units.js';
-import { findContainerProcesses } from './container-processes.js';
-import type { DockerEngine } from './docker-engine.js';
-import { exitedWith } from './exit-status.js';
-import { signalName } from './process-group.js';
-import { ProgramSignals, type SignalTarget } from './program-signals.js';
+import { killedAfterTimeout, killedWithoutDocker, type StopOutcome } from '@synkti/core/stop/outcome';
+import { SECOND_MS } from '@synkti/core/units';
+import { findContainerProcesses } from './container-processes.ts';
+import type { DockerEngine } from './docker-engine.ts';
+import { exitedWith } from './exit-status.ts';
+import { signalName } from './process-group.ts';
+import { ProgramSignals, type SignalTarget } from './program-signals.ts';
 
 /** The exit code of a container that SIGKILL has ended. */
 const SIGKILL_EXIT_CODE = 137;

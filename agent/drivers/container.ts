@@ -7,27 +7,27 @@
  * any step.
  */
 import { join } from 'node:path';
-import { pause } from '../../aws/pause.js';
-import type { WorkloadHealth } from '../../core/gossip/member.js';
-import { mustExist } from '../../core/invariant.js';
-import { failure, type Result, success } from '../../core/result.js';
-import type { ContainerWorkload } from '../../core/spec/spec.js';
-import { SECOND_MS } from '../../core/units.js';
-import { nodeMask } from '../base/node-mask.js';
-import { type Access, NO_ACCESS } from '../roles/access.js';
-import { containerConfig, LABEL, type NetworkConfig } from './container-config.js';
-import { adoptContainer, removeContainer } from './container-lifecycle.js';
-import { createOutputCopier } from './container-output.js';
-import { killInContainer } from './container-processes.js';
-import { createContainerStopper } from './container-stop.js';
-import type { Container } from './docker-containers.js';
-import type { DockerEngine } from './docker-engine.js';
-import type { Driver, DriverContext } from './driver.js';
-import { type CommandResult, describeCommandFailure } from './health-check.js';
-import { addSecondAddress } from './node-address.js';
-import { createPinning, type Pinning } from './pinned-container.js';
-import { countConnections, explainUnreachablePort } from './sockets.js';
-import { type Exit, supervise, type Variables } from './supervise.js';
+import { pause } from '@synkti/aws/pause';
+import type { WorkloadHealth } from '@synkti/core/gossip/member';
+import { mustExist } from '@synkti/core/invariant';
+import { failure, type Result, success } from '@synkti/core/result';
+import type { ContainerWorkload } from '@synkti/core/spec/spec';
+import { SECOND_MS } from '@synkti/core/units';
+import { nodeMask } from '../base/node-mask.ts';
+import { type Access, NO_ACCESS } from '../roles/access.ts';
+import { containerConfig, LABEL, type NetworkConfig } from './container-config.ts';
+import { adoptContainer, removeContainer } from './container-lifecycle.ts';
+import { createOutputCopier } from './container-output.ts';
+import { killInContainer } from './container-processes.ts';
+import { createContainerStopper } from './container-stop.ts';
+import type { Container } from './docker-containers.ts';
+import type { DockerEngine } from './docker-engine.ts';
+import type { Driver, DriverContext } from './driver.ts';
+import { type CommandResult, describeCommandFailure } from './health-check.ts';
+import { addSecondAddress } from './node-address.ts';
+import { createPinning, type Pinning } from './pinned-container.ts';
+import { countConnections, explainUnreachablePort } from './sockets.ts';
+import { type Exit, supervise, type Variables } from './supervise.ts';
 
 export interface ContainerNetwork {
   readonly config: NetworkConfig;

@@ -1,8 +1,8 @@
 /** Connects to a container's standard streams. Unlike Docker's log, such a connection passes all bytes as they are. */
 import { request } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { failure, success } from '../../core/result.js';
-import { DEFAULT_TIMEOUT_MS, type DockerResult } from './docker-call.js';
+import { failure, success } from '@synkti/core/result';
+import { DEFAULT_TIMEOUT_MS, type DockerResult } from './docker-call.ts';
 
 /** Resolves with the connection, which is paused until it gets a listener for its data. */
 export const openAttachment = (socketPath: string, path: string): Promise<DockerResult<Duplex>> =>

@@ -1,6 +1,6 @@
 /** The types that all requests to the Docker Engine API share. docker-engine.ts implements `DockerCall`. */
-import { failure, type Result } from '../../core/result.js';
-import type { HttpRequest, HttpResponse } from '../base/http-client.js';
+import { failure, type Result } from '@synkti/core/result';
+import type { HttpRequest, HttpResponse } from '../base/http-client.ts';
 
 export type DockerResult<T> = Result<T, DockerError>;
 

@@ -4,9 +4,9 @@
  * In a rehearsal, several nodes share one engine. Each node then has an owner ID, which `create` adds to the name and
  * the labels of its containers, so that `find` returns only the node's own.
  */
-import { success } from '../../core/result.js';
-import { SECOND_MS } from '../../core/units.js';
-import { hasRole, withImageVariables } from '../roles/variables.js';
+import { success } from '@synkti/core/result';
+import { SECOND_MS } from '@synkti/core/units';
+import { hasRole, withImageVariables } from '../roles/variables.ts';
 import {
   CHANGE_TIMEOUT_MS,
   DEFAULT_TIMEOUT_MS,
@@ -14,10 +14,10 @@ import {
   type DockerResult,
   ignoreBody,
   parseId,
-} from './docker-call.js';
-import { imageVariables } from './docker-images.js';
-import { FrameDecoder, type OutputPart } from './docker-streams.js';
-import { isSignalDiscarded, signalNumber } from './process-group.js';
+} from './docker-call.ts';
+import { imageVariables } from './docker-images.ts';
+import { FrameDecoder, type OutputPart } from './docker-streams.ts';
+import { isSignalDiscarded, signalNumber } from './process-group.ts';
 
 /** A container's state, as Docker reports it. */
 export interface Container {

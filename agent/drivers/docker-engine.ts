@@ -7,16 +7,16 @@
  *
  * @see https://docs.docker.com/reference/api/engine/
  */
-import { failure, success } from '../../core/result.js';
-import { MIB } from '../../core/units.js';
-import { type HttpResponse, sendHttpRequest } from '../base/http-client.js';
-import { nodeMask } from '../base/node-mask.js';
-import { openAttachment } from './docker-attach.js';
-import { DEFAULT_TIMEOUT_MS, type DockerCall, type DockerResult } from './docker-call.js';
-import { containerCalls } from './docker-containers.js';
-import { execCall } from './docker-exec.js';
-import { imageCalls } from './docker-images.js';
-import { networkCalls } from './docker-networks.js';
+import { failure, success } from '@synkti/core/result';
+import { MIB } from '@synkti/core/units';
+import { type HttpResponse, sendHttpRequest } from '../base/http-client.ts';
+import { nodeMask } from '../base/node-mask.ts';
+import { openAttachment } from './docker-attach.ts';
+import { DEFAULT_TIMEOUT_MS, type DockerCall, type DockerResult } from './docker-call.ts';
+import { containerCalls } from './docker-containers.ts';
+import { execCall } from './docker-exec.ts';
+import { imageCalls } from './docker-images.ts';
+import { networkCalls } from './docker-networks.ts';
 
 export type DockerEngine = ReturnType<typeof createEngine>;
 

@@ -1,7 +1,7 @@
 /** Runs a command in a running container, like `docker exec`. It is part of the client in docker-engine.ts. */
-import { type DockerCall, type DockerResult, ignoreBody, parseId } from './docker-call.js';
-import { FrameDecoder, type OutputPart } from './docker-streams.js';
-import { keptOutputLength } from './health-check.js';
+import { type DockerCall, type DockerResult, ignoreBody, parseId } from './docker-call.ts';
+import { FrameDecoder, type OutputPart } from './docker-streams.ts';
+import { keptOutputLength } from './health-check.ts';
 
 interface ExecOptions {
   /** The user that runs the command. The default is the container's user. */

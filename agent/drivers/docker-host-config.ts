@@ -1,5 +1,5 @@
 /** Builds the part of Docker's `HostConfig` that is the same for the containers of services and of tasks. */
-import { MIB } from '../../core/units.js';
+import { MIB } from '@synkti/core/units';
 
 interface Mount {
   /** The path on the node. */

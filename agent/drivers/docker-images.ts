@@ -1,9 +1,9 @@
 /** The Docker Engine API's calls for images. They are part of the client in docker-engine.ts. */
 
-import { FAILED_PULL } from '../../core/cloud/tags.js';
-import { failure } from '../../core/result.js';
-import { CHANGE_TIMEOUT_MS, type DockerCall, type DockerResult, ignoreBody } from './docker-call.js';
-import { JsonLinesDecoder } from './docker-streams.js';
+import { FAILED_PULL } from '@synkti/core/cloud/tags';
+import { failure } from '@synkti/core/result';
+import { CHANGE_TIMEOUT_MS, type DockerCall, type DockerResult, ignoreBody } from './docker-call.ts';
+import { JsonLinesDecoder } from './docker-streams.ts';
 
 export interface RegistryLogin {
   readonly username: string;

@@ -1,6 +1,6 @@
 /** The Docker Engine API's calls for networks. They are part of the client in docker-engine.ts. */
-import { MINUTE_MS } from '../../core/units.js';
-import { type DockerCall, type DockerResult, ignoreBody } from './docker-call.js';
+import { MINUTE_MS } from '@synkti/core/units';
+import { type DockerCall, type DockerResult, ignoreBody } from './docker-call.ts';
 
 interface Network {
   readonly id: string;

@@ -1,10 +1,10 @@
-import { success } from '../../core/result.js';
-import type { ContainerWorkload } from '../../core/spec/spec.js';
-import { createContainerDriver } from './container.js';
-import { networkConfig } from './container-config.js';
-import type { DockerEngine } from './docker-engine.js';
-import type { Driver, DriverContext } from './driver.js';
-import { createDriverWithSidecars } from './sidecars.js';
+import { success } from '@synkti/core/result';
+import type { ContainerWorkload } from '@synkti/core/spec/spec';
+import { createContainerDriver } from './container.ts';
+import { networkConfig } from './container-config.ts';
+import type { DockerEngine } from './docker-engine.ts';
+import type { Driver, DriverContext } from './driver.ts';
+import { createDriverWithSidecars } from './sidecars.ts';
 
 /**
  * Creates the driver for a container workload, with or without sidecars.

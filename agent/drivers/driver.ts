@@ -2,13 +2,13 @@
  * The interface between the agent and the code that runs a workload. docker.ts implements it for containers, process.ts
  * for processes, and ../tasks/bridge.ts for tasks.
  */
-import type { WorkloadHealth } from '../../core/gossip/member.js';
-import type { Pins } from '../../core/release/proven-version.js';
-import type { Result } from '../../core/result.js';
-import type { Log } from '../base/log.js';
-import type { ReadSecret } from '../base/secrets.js';
-import type { WorkloadAccess } from '../roles/access.js';
-import type { RegistryLogin } from './docker-images.js';
+import type { WorkloadHealth } from '@synkti/core/gossip/member';
+import type { Pins } from '@synkti/core/release/proven-version';
+import type { Result } from '@synkti/core/result';
+import type { Log } from '../base/log.ts';
+import type { ReadSecret } from '../base/secrets.ts';
+import type { WorkloadAccess } from '../roles/access.ts';
+import type { RegistryLogin } from './docker-images.ts';
 
 /** Runs one workload. A driver never throws: errors show up in the workload's health and in the log. */
 export interface Driver {

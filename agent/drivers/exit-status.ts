@@ -2,8 +2,8 @@
  * Reads how a process ended that is not the agent's child. While its parent is paused, the process remains a zombie,
  * and Linux shows its exit status in /proc.
  */
-import type { ExitStatus } from '../../core/stop/state.js';
-import { hasExited, parseStat, readProcFile } from './process-group.js';
+import type { ExitStatus } from '@synkti/core/stop/state';
+import { hasExited, parseStat, readProcFile } from './process-group.ts';
 
 export const exitedWith = (code: number): ExitStatus => ({ code, signal: null });
 export const endedBySignal = (signal: number): ExitStatus => ({ code: 128 + signal, signal });

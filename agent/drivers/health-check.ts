@@ -3,12 +3,12 @@
  * `runHealthChecks` repeats the probe and applies the thresholds from the spec. supervise.ts starts the checks each
  * time that the program starts.
  */
-import { pause } from '../../aws/pause.js';
-import type { HealthCommandSpec, HealthSpec } from '../../core/spec/spec.js';
-import { DEFAULT_HEALTH } from '../../core/spec/workloads.js';
-import { MIB } from '../../core/units.js';
-import { sendHttpRequest } from '../base/http-client.js';
-import { nodeMask } from '../base/node-mask.js';
+import { pause } from '@synkti/aws/pause';
+import type { HealthCommandSpec, HealthSpec } from '@synkti/core/spec/spec';
+import { DEFAULT_HEALTH } from '@synkti/core/spec/workloads';
+import { MIB } from '@synkti/core/units';
+import { sendHttpRequest } from '../base/http-client.ts';
+import { nodeMask } from '../base/node-mask.ts';
 
 /** Makes one health check. Returns null if it passed. */
 export type Probe = (signal: AbortSignal) => Promise<FailedCheck | null>;

@@ -3,11 +3,11 @@
  * driver counts its connections instead (see sockets.ts), because a drain does not wait for an unknown number of
  * requests.
  */
-import { parseAnswers } from '../../core/relay/recent.js';
-import { sum } from '../../core/sum.js';
-import { MIB, SECOND_MS } from '../../core/units.js';
-import { sendHttpRequest } from '../base/http-client.js';
-import type { RequestCounts } from './driver.js';
+import { parseAnswers } from '@synkti/core/relay/recent';
+import { sum } from '@synkti/core/sum';
+import { MIB, SECOND_MS } from '@synkti/core/units';
+import { sendHttpRequest } from '../base/http-client.ts';
+import type { RequestCounts } from './driver.ts';
 
 const TIMEOUT_MS = SECOND_MS;
 /** This leaves plenty of room for an LLM server's metrics page, which has about 100 kB. */

@@ -24,11 +24,11 @@ import {
 } from 'node:fs';
 import { open, readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { KEPT_LOG_BYTES, type LogPlace, TRUNCATION_MARKER } from '../../core/tasks/queue/reports/live-log.js';
-import { MARK_BYTES, withoutMarks } from '../../core/tasks/queue/reports/streams.js';
-import { MAX_TAIL } from '../../core/tasks/queue/task.js';
-import type { SecretMask } from '../../core/text/secret-mask.js';
-import { MIB } from '../../core/units.js';
+import { KEPT_LOG_BYTES, type LogPlace, TRUNCATION_MARKER } from '@synkti/core/tasks/queue/reports/live-log';
+import { MARK_BYTES, withoutMarks } from '@synkti/core/tasks/queue/reports/streams';
+import { MAX_TAIL } from '@synkti/core/tasks/queue/task';
+import type { SecretMask } from '@synkti/core/text/secret-mask';
+import { MIB } from '@synkti/core/units';
 
 export interface LogFile {
   /**

@@ -7,13 +7,13 @@
  * of an otherwise unused Docker network. As on AWS, a container can then reach the published ports of all nodes, but
  * cannot listen on its own node's address.
  */
-import { failure, type Result, success } from '../../core/result.js';
-import type { WorkloadSpec } from '../../core/spec/spec.js';
-import { serialQueue } from '../base/serial-queue.js';
-import { withoutStatus } from './docker-call.js';
-import { OWNER_LABEL } from './docker-containers.js';
-import type { DockerEngine } from './docker-engine.js';
-import type { DriverContext } from './driver.js';
+import { failure, type Result, success } from '@synkti/core/result';
+import type { WorkloadSpec } from '@synkti/core/spec/spec';
+import { serialQueue } from '../base/serial-queue.ts';
+import { withoutStatus } from './docker-call.ts';
+import { OWNER_LABEL } from './docker-containers.ts';
+import type { DockerEngine } from './docker-engine.ts';
+import type { DriverContext } from './driver.ts';
 
 type AddressContext = Pick<DriverContext, 'bindAddress' | 'environment'>;
 
@@ -34,7 +34,7 @@ const isIsolatedContainerWithPeers = (workload: WorkloadSpec): boolean =>
   workload.kind === 'container' && workload.needsInstanceMetadata !== true && (workload.peerPorts?.length ?? 0) > 0;
 
 /**
- * Maps a loopback address from tools/emulator/address.ts to the gateway of a /30 subnet in 198.18.0.0/15, a range that
+ * Maps a loopback address from packages/emulator/src/address.ts to the gateway of a /30 subnet in 198.18.0.0/15, a range that
  * is reserved for tests. The range has room for 64 rehearsals, each with 8 zones of 64 nodes.
  */
 function toSecondAddress(loopback: string): string {

@@ -5,16 +5,16 @@
  * The choice is kept in a label, outside the hash of the configuration. A restarted agent would otherwise replace the
  * container of the trial, which was created before there were pins.
  */
-import { pinKey } from '../../core/release/pins.js';
-import { failure, type Result, success } from '../../core/result.js';
-import { parseImageName } from '../../core/spec/images.js';
-import type { ContainerWorkload } from '../../core/spec/spec.js';
-import { SECOND_MS } from '../../core/units.js';
-import type { ContainerConfig } from './container-config.js';
-import { pullImageIfMissing } from './container-lifecycle.js';
-import type { DockerEngine } from './docker-engine.js';
-import { IMAGE_IS_GONE } from './docker-images.js';
-import type { DriverContext } from './driver.js';
+import { pinKey } from '@synkti/core/release/pins';
+import { failure, type Result, success } from '@synkti/core/result';
+import { parseImageName } from '@synkti/core/spec/images';
+import type { ContainerWorkload } from '@synkti/core/spec/spec';
+import { SECOND_MS } from '@synkti/core/units';
+import type { ContainerConfig } from './container-config.ts';
+import { pullImageIfMissing } from './container-lifecycle.ts';
+import type { DockerEngine } from './docker-engine.ts';
+import { IMAGE_IS_GONE } from './docker-images.ts';
+import type { DriverContext } from './driver.ts';
 
 const PIN_LABEL = { image: 'synkti.image', model: 'synkti.model' } as const;
 

@@ -7,8 +7,8 @@
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { sumOf } from '../../core/sum.js';
-import { startTimeFromPs } from './macos.js';
+import { sumOf } from '@synkti/core/sum';
+import { startTimeFromPs } from './macos.ts';
 
 export const HAS_PROC = existsSync('/proc/self/stat');
 

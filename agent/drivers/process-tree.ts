@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { constants } from 'node:os';
-import { type KnownProgram, knownProgram } from '../../core/stop/known-programs.js';
+import { type KnownProgram, knownProgram } from '@synkti/core/stop/known-programs';
 import {
   baseName,
   forwardedSignal,
@@ -14,10 +14,10 @@ import {
   isShell,
   MAX_DEPTH,
   type StopSignal,
-} from '../../core/stop/process-tree.js';
-import type { LiveProcess } from '../../core/stop/state.js';
-import { MIB } from '../../core/units.js';
-import { caughtSignals } from './macos.js';
+} from '@synkti/core/stop/process-tree';
+import type { LiveProcess } from '@synkti/core/stop/state';
+import { MIB } from '@synkti/core/units';
+import { caughtSignals } from './macos.ts';
 import {
   HAS_PROC,
   hasExited,
@@ -28,7 +28,7 @@ import {
   SIGINT,
   SIGTERM,
   SIGUSR1,
-} from './process-group.js';
+} from './process-group.ts';
 
 type SignalNumbers = Readonly<Record<StopSignal, number>>;
 

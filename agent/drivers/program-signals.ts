@@ -1,8 +1,8 @@
 /** Runs `stepStop` of core/stop for one run of a program: it reads /proc, sends the signals, and keeps the timer. */
 import { readlinkSync } from 'node:fs';
-import { isRuntime } from '../../core/stop/known-programs.js';
-import type { StopOutcome } from '../../core/stop/outcome.js';
-import { hasSaveHandler } from '../../core/stop/process-tree.js';
+import { isRuntime } from '@synkti/core/stop/known-programs';
+import type { StopOutcome } from '@synkti/core/stop/outcome';
+import { hasSaveHandler } from '@synkti/core/stop/process-tree';
 import {
   type ControlSignal,
   type ExitStatus,
@@ -11,12 +11,12 @@ import {
   type StopEffect,
   type StopEvent,
   StopState,
-} from '../../core/stop/state.js';
-import { isStopOver, recordRootExit, stepStop, wasInterrupted } from '../../core/stop/stop.js';
-import { serialQueue } from '../base/serial-queue.js';
-import { readExitStatus } from './exit-status.js';
-import { isSignalDiscarded, processStat, sendSignal, signalName } from './process-group.js';
-import { type ProcessTree, trackProcessTree } from './process-tree.js';
+} from '@synkti/core/stop/state';
+import { isStopOver, recordRootExit, stepStop, wasInterrupted } from '@synkti/core/stop/stop';
+import { serialQueue } from '../base/serial-queue.ts';
+import { readExitStatus } from './exit-status.ts';
+import { isSignalDiscarded, processStat, sendSignal, signalName } from './process-group.ts';
+import { type ProcessTree, trackProcessTree } from './process-tree.ts';
 
 /** The processes of a process group or a container, with the means to signal them. */
 export interface SignalTarget extends ProcessTree {

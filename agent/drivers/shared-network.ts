@@ -7,18 +7,18 @@
  */
 import { existsSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { failure, type Result, success } from '../../core/result.js';
-import type { ContainerWorkload } from '../../core/spec/spec.js';
-import { SECOND_MS } from '../../core/units.js';
-import { serialQueue } from '../base/serial-queue.js';
-import type { Access } from '../roles/access.js';
-import type { ContainerNetwork } from './container.js';
-import { LABEL, type NetworkConfig, networkConfig, withLabels } from './container-config.js';
-import { adoptContainer, removeContainer } from './container-lifecycle.js';
-import type { Container } from './docker-containers.js';
-import type { DockerEngine } from './docker-engine.js';
-import { hostConfig } from './docker-host-config.js';
-import type { DriverContext } from './driver.js';
+import { failure, type Result, success } from '@synkti/core/result';
+import type { ContainerWorkload } from '@synkti/core/spec/spec';
+import { SECOND_MS } from '@synkti/core/units';
+import { serialQueue } from '../base/serial-queue.ts';
+import type { Access } from '../roles/access.ts';
+import type { ContainerNetwork } from './container.ts';
+import { LABEL, type NetworkConfig, networkConfig, withLabels } from './container-config.ts';
+import { adoptContainer, removeContainer } from './container-lifecycle.ts';
+import type { Container } from './docker-containers.ts';
+import type { DockerEngine } from './docker-engine.ts';
+import { hostConfig } from './docker-host-config.ts';
+import type { DriverContext } from './driver.ts';
 
 const PAUSE_IMAGE = 'synkti-pause';
 /** The node's folders that contain `sleep` and its libraries. */

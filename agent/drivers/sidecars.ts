@@ -11,17 +11,17 @@
  *
  * The workload is healthy only while the main container and all essential sidecars are.
  */
-import { pause } from '../../aws/pause.js';
-import type { WorkloadHealth } from '../../core/gossip/member.js';
-import { invariant } from '../../core/invariant.js';
-import { success } from '../../core/result.js';
-import type { ContainerWorkload, SidecarSpec, WorkloadSpec } from '../../core/spec/spec.js';
-import { MINUTE_MS, SECOND_MS } from '../../core/units.js';
-import { type ContainerOptions, createContainerDriver } from './container.js';
-import { networkConfig } from './container-config.js';
-import type { DockerEngine } from './docker-engine.js';
-import type { Driver, DriverContext } from './driver.js';
-import { createSharedNetwork } from './shared-network.js';
+import { pause } from '@synkti/aws/pause';
+import type { WorkloadHealth } from '@synkti/core/gossip/member';
+import { invariant } from '@synkti/core/invariant';
+import { success } from '@synkti/core/result';
+import type { ContainerWorkload, SidecarSpec, WorkloadSpec } from '@synkti/core/spec/spec';
+import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { type ContainerOptions, createContainerDriver } from './container.ts';
+import { networkConfig } from './container-config.ts';
+import type { DockerEngine } from './docker-engine.ts';
+import type { Driver, DriverContext } from './driver.ts';
+import { createSharedNetwork } from './shared-network.ts';
 
 /** One of the workload's containers. */
 interface Member {

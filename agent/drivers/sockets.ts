@@ -1,6 +1,6 @@
 /** Reads a workload's TCP sockets from /proc, to count its connections and to see where its server listens. */
 import { readFile } from 'node:fs/promises';
-import { openPorts } from '../../core/text/open-ports.js';
+import { openPorts } from '@synkti/core/text/open-ports';
 
 /** The value in the column `st` of /proc/net/tcp for an established connection. */
 const ESTABLISHED = '01';

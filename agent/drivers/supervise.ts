@@ -3,16 +3,16 @@
  * program with exponential backoff, checks its health, and counts its requests. container.ts and process.ts each
  * provide a `Runner` for the rest.
  */
-import { pause } from '../../aws/pause.js';
-import type { WorkloadHealth } from '../../core/gossip/member.js';
-import { invariant } from '../../core/invariant.js';
-import type { ContainerWorkload, ProcessWorkload } from '../../core/spec/spec.js';
-import type { StopOutcome } from '../../core/stop/outcome.js';
-import { MINUTE_MS, SECOND_MS } from '../../core/units.js';
-import { nodeMask } from '../base/node-mask.js';
-import { withConsistentRegion } from '../base/region.js';
-import { waitForSecrets } from '../base/secrets.js';
-import type { Driver, DriverContext, RequestCounts } from './driver.js';
+import { pause } from '@synkti/aws/pause';
+import type { WorkloadHealth } from '@synkti/core/gossip/member';
+import { invariant } from '@synkti/core/invariant';
+import type { ContainerWorkload, ProcessWorkload } from '@synkti/core/spec/spec';
+import type { StopOutcome } from '@synkti/core/stop/outcome';
+import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { nodeMask } from '../base/node-mask.ts';
+import { withConsistentRegion } from '../base/region.ts';
+import { waitForSecrets } from '../base/secrets.ts';
+import type { Driver, DriverContext, RequestCounts } from './driver.ts';
 import {
   commandProbe,
   describeFailedCheck,
@@ -21,10 +21,10 @@ import {
   type RunCommand,
   runHealthChecks,
   trackFailedChecks,
-} from './health-check.js';
-import { fetchRequestCounts } from './in-flight.js';
-import { localHost } from './node-address.js';
-import { type VllmWatch, watchVllm } from './vllm-watch.js';
+} from './health-check.ts';
+import { fetchRequestCounts } from './in-flight.ts';
+import { localHost } from './node-address.ts';
+import { type VllmWatch, watchVllm } from './vllm-watch.ts';
 
 /** Knows how to run and stop a workload's program, as either a process or a container. */
 interface Runner {

@@ -5,17 +5,17 @@
  * It needs only `/metrics` and the OpenAI API, so it works with each image. It assumes that a request without `model`
  * goes to the served model, as it does in vLLM 0.32 and 0.36.
  */
-import { contextTag } from '../../core/engine/context.js';
+import { contextTag } from '@synkti/core/engine/context';
 import {
   judgeEngine,
   NO_PROGRESS,
   readEngineSample,
   STEP_LIMIT_VARIABLE,
   stepLimitMs,
-} from '../../core/engine/progress.js';
-import type { ContainerWorkload, ProcessWorkload } from '../../core/spec/spec.js';
-import { DAY_MS, MIB, SECOND_MS } from '../../core/units.js';
-import { type HttpRequest, sendHttpRequest } from '../base/http-client.js';
+} from '@synkti/core/engine/progress';
+import type { ContainerWorkload, ProcessWorkload } from '@synkti/core/spec/spec';
+import { DAY_MS, MIB, SECOND_MS } from '@synkti/core/units';
+import { type HttpRequest, sendHttpRequest } from '../base/http-client.ts';
 
 type Workload = ContainerWorkload | ProcessWorkload;
 type Variables = Readonly<Record<string, string>>;

@@ -12,12 +12,12 @@ import {
   encodeMessages,
   timelyExchange,
   timelyMessages,
-} from '../../core/gossip/codec.js';
-import type { OpenResult } from '../../core/gossip/keyring.js';
-import type { Address, Exchange, Message } from '../../core/gossip/member.js';
-import { MIB } from '../../core/units.js';
-import { openListener, requestFrame } from './gossip-stream.js';
-import { DIRECT, type Route } from './route.js';
+} from '@synkti/core/gossip/codec';
+import type { OpenResult } from '@synkti/core/gossip/keyring';
+import type { Address, Exchange, Message } from '@synkti/core/gossip/member';
+import { MIB } from '@synkti/core/units';
+import { openListener, requestFrame } from './gossip-stream.ts';
+import { DIRECT, type Route } from './route.ts';
 
 export interface GossipSocket {
   /** Sends gossip messages in one datagram. */

@@ -5,9 +5,9 @@
  */
 import { once } from 'node:events';
 import { createConnection, createServer, type Socket } from 'node:net';
-import type { Address } from '../../core/gossip/member.js';
-import { MIB } from '../../core/units.js';
-import { DIRECT, type Route } from './route.js';
+import type { Address } from '@synkti/core/gossip/member';
+import { MIB } from '@synkti/core/units';
+import { DIRECT, type Route } from './route.ts';
 
 /** This is enough for the gossip state of 20,000 members. */
 export const MAX_FRAME_BYTES = 4 * MIB;

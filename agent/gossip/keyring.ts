@@ -4,12 +4,12 @@
  * cipher, random nonces, and timers.
  */
 import { createCipheriv, createDecipheriv, randomBytes } from 'node:crypto';
-import { buildKeyring, type Keyring, NONCE_BYTES, open, parseKeyring, seal } from '../../core/gossip/keyring.js';
-import { type Result, success } from '../../core/result.js';
-import type { Context } from '../../core/time.js';
-import { MINUTE_MS } from '../../core/units.js';
-import type { Log } from '../base/log.js';
-import type { Envelope } from './gossip-socket.js';
+import { buildKeyring, type Keyring, NONCE_BYTES, open, parseKeyring, seal } from '@synkti/core/gossip/keyring';
+import { type Result, success } from '@synkti/core/result';
+import type { Context } from '@synkti/core/time';
+import { MINUTE_MS } from '@synkti/core/units';
+import type { Log } from '../base/log.ts';
+import type { Envelope } from './gossip-socket.ts';
 
 /**
  * How often the keys are reread. A higher value saves calls to Secrets Manager, but makes a key rotation take longer.

@@ -1,6 +1,6 @@
 /** How traffic reaches a peer: directly, or through the emulator if the nodes of a rehearsal share one address. */
-import type { Address } from '../../core/gossip/member.js';
-import { decodePeer, encodePeer, LOCALHOST, PEER_BYTES, type Tunnel } from '../../core/loopback.js';
+import type { Address } from '@synkti/core/gossip/member';
+import { decodePeer, encodePeer, LOCALHOST, PEER_BYTES, type Tunnel } from '@synkti/core/loopback';
 
 interface Packet {
   readonly address: Address;

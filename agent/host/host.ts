@@ -2,19 +2,19 @@
  * Connects the node's controller (core/node) to the outside world. The controller only makes decisions: it takes an
  * event and returns effects. The host carries out those effects, and feeds their results back as new events.
  */
-import type { Cloud } from '../../aws/cloud.js';
-import type { CloudErrorKind, Outcome } from '../../core/cloud/calls.js';
-import { nextDeadlineMs, stepNode } from '../../core/node/node.js';
-import { type NodeEffect, type NodeEvent, workloadLogKey } from '../../core/node/port.js';
-import type { NodeState } from '../../core/node/state.js';
-import { decisiveError } from '../../core/slots/launch.js';
-import { messageOf } from '../../core/text/error-message.js';
-import type { Context } from '../../core/time.js';
-import { EventLoop } from '../base/event-loop.js';
-import type { Log } from '../base/log.js';
-import type { recentLogs } from '../drivers/log-file.js';
-import type { GossipSocket } from '../gossip/gossip-socket.js';
-import type { Workloads } from './workloads.js';
+import type { Cloud } from '@synkti/aws/cloud';
+import type { CloudErrorKind, Outcome } from '@synkti/core/cloud/calls';
+import { nextDeadlineMs, stepNode } from '@synkti/core/node/node';
+import { type NodeEffect, type NodeEvent, workloadLogKey } from '@synkti/core/node/port';
+import type { NodeState } from '@synkti/core/node/state';
+import { decisiveError } from '@synkti/core/slots/launch';
+import { messageOf } from '@synkti/core/text/error-message';
+import type { Context } from '@synkti/core/time';
+import { EventLoop } from '../base/event-loop.ts';
+import type { Log } from '../base/log.ts';
+import type { recentLogs } from '../drivers/log-file.ts';
+import type { GossipSocket } from '../gossip/gossip-socket.ts';
+import type { Workloads } from './workloads.ts';
 
 interface HostCounters {
   events: number;

@@ -6,8 +6,8 @@
 import { statSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Logs } from '../../aws/logs.js';
-import type { Log } from '../base/log.js';
+import type { Logs } from '@synkti/aws/logs';
+import type { Log } from '../base/log.ts';
 
 interface LogShipperOptions {
   readonly logDir: string;

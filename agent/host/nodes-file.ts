@@ -1,9 +1,9 @@
 /** Maintains the file that `SYNKTI_NODES_FILE` names, from which workloads learn the addresses of the other nodes. */
 import { chmodSync, mkdirSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { NodeList } from '../../core/node/peers/node-list.js';
-import { messageOf } from '../../core/text/error-message.js';
-import type { Log } from '../base/log.js';
+import type { NodeList } from '@synkti/core/node/peers/node-list';
+import { messageOf } from '@synkti/core/text/error-message';
+import type { Log } from '../base/log.ts';
 
 /** The file has its own folder, because a container only sees a replaced file if it mounts the folder around it. */
 export const nodesFilePath = (stateDir: string): string => join(stateDir, 'nodes', 'nodes.json');

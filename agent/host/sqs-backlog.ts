@@ -1,12 +1,12 @@
 /**
  * Polls the length of the SQS queue by which the cluster scales (`Scaling.sqs`). usage.ts reports it to the controller.
  */
-import type { Cloud } from '../../aws/cloud.js';
-import { pause } from '../../aws/pause.js';
-import { liveMembers } from '../../core/gossip/gossip.js';
-import { deciderAmong } from '../../core/node/scaling/scaling.js';
-import type { NodeState } from '../../core/node/state.js';
-import type { Log } from '../base/log.js';
+import type { Cloud } from '@synkti/aws/cloud';
+import { pause } from '@synkti/aws/pause';
+import { liveMembers } from '@synkti/core/gossip/gossip';
+import { deciderAmong } from '@synkti/core/node/scaling/scaling';
+import type { NodeState } from '@synkti/core/node/state';
+import type { Log } from '../base/log.ts';
 
 export interface BacklogOptions {
   readonly cloud: Pick<Cloud, 'countMessages'>;

@@ -3,10 +3,10 @@
  * change of health is reported at once, while request counts are polled. A driver cannot be reused after it has
  * stopped, so each new start of a workload gets a new one.
  */
-import type { WorkloadHealth } from '../../core/gossip/member.js';
-import type { WorkloadStatus } from '../../core/node/port.js';
-import { SECOND_MS } from '../../core/units.js';
-import type { Driver, RequestCounts } from '../drivers/driver.js';
+import type { WorkloadHealth } from '@synkti/core/gossip/member';
+import type { WorkloadStatus } from '@synkti/core/node/port';
+import { SECOND_MS } from '@synkti/core/units';
+import type { Driver, RequestCounts } from '../drivers/driver.ts';
 
 export type Workloads = ReturnType<typeof createWorkloads>;
 

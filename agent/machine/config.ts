@@ -3,13 +3,13 @@
  * and from the cluster's spec.
  */
 import { isIPv4 } from 'node:net';
-import { type Credentials, credentialsIn } from '../../aws/client.js';
-import type { LogLevel } from '../../core/log.js';
-import type { Tunnel } from '../../core/loopback.js';
-import { type Failure, failure, type Result, success } from '../../core/result.js';
-import { VISIBLE_GPUS } from '../../core/sizes/gpus.js';
-import { LOG_LEVELS } from '../base/log.js';
-import { createEngine, DOCKER_SOCKET, type DockerEngine } from '../drivers/docker-engine.js';
+import { type Credentials, credentialsIn } from '@synkti/aws/client';
+import type { LogLevel } from '@synkti/core/log';
+import type { Tunnel } from '@synkti/core/loopback';
+import { type Failure, failure, type Result, success } from '@synkti/core/result';
+import { VISIBLE_GPUS } from '@synkti/core/sizes/gpus';
+import { LOG_LEVELS } from '../base/log.ts';
+import { createEngine, DOCKER_SOCKET, type DockerEngine } from '../drivers/docker-engine.ts';
 
 export interface Config {
   /** SYNKTI_BIND_ADDRESS: the address on which gossip and the workloads listen. The default is 0.0.0.0. */

@@ -1,7 +1,7 @@
 /** Tells the controller when a disk of the node is full, because a workload that fails for this reason cannot log it. */
 import { statfs } from 'node:fs/promises';
-import type { NodeEvent } from '../../core/node/port.js';
-import { MIB, SECOND_MS } from '../../core/units.js';
+import type { NodeEvent } from '@synkti/core/node/port';
+import { MIB, SECOND_MS } from '@synkti/core/units';
 
 const INTERVAL_MS = 5 * SECOND_MS;
 /**

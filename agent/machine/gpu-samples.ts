@@ -1,6 +1,6 @@
 /** Measures the node's GPUs. `nvidia-smi` is slow to start, so one process runs for as long as anything listens. */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { SECOND_MS } from '../../core/units.js';
+import { SECOND_MS } from '@synkti/core/units';
 
 /** One GPU at one moment. A figure is null if the driver does not report it, like the use of a partitioned GPU. */
 export interface GpuSample {

@@ -1,10 +1,10 @@
 /** The vCPUs and the memory on which a node bases its decisions. */
 import { availableParallelism, freemem } from 'node:os';
-import { instanceSize, unknownSize } from '../../core/hardware/instance-sizes.js';
-import { offerOf } from '../../core/sizes/fit.js';
-import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
-import { MIB } from '../../core/units.js';
-import type { RehearsalFolders } from './config.js';
+import { instanceSize, unknownSize } from '@synkti/core/hardware/instance-sizes';
+import { offerOf } from '@synkti/core/sizes/fit';
+import type { Spec, TasksWorkload } from '@synkti/core/spec/spec';
+import { MIB } from '@synkti/core/units';
+import type { RehearsalFolders } from './config.ts';
 
 export interface MachineSize {
   readonly cpus: number;

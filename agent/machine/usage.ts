@@ -5,15 +5,15 @@
 
 import { execFile } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
-import { instanceSize } from '../../core/hardware/instance-sizes.js';
-import type { NodeEvent } from '../../core/node/port.js';
-import type { OpenTasks } from '../../core/scaling/demand.js';
-import { needsGpu, serviceRequest } from '../../core/sizes/gpus.js';
-import type { ScalingMetric, Spec } from '../../core/spec/spec.js';
-import { sum } from '../../core/sum.js';
-import type { Utilization } from '../../core/utilization.js';
-import type { Log } from '../base/log.js';
-import { watchGpus } from './gpu-samples.js';
+import { instanceSize } from '@synkti/core/hardware/instance-sizes';
+import type { NodeEvent } from '@synkti/core/node/port';
+import type { OpenTasks } from '@synkti/core/scaling/demand';
+import { needsGpu, serviceRequest } from '@synkti/core/sizes/gpus';
+import type { ScalingMetric, Spec } from '@synkti/core/spec/spec';
+import { sum } from '@synkti/core/sum';
+import type { Utilization } from '@synkti/core/utilization';
+import type { Log } from '../base/log.ts';
+import { watchGpus } from './gpu-samples.ts';
 
 interface UsageOptions {
   /** Returns the metrics by which the current spec scales the cluster. */

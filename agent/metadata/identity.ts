@@ -5,12 +5,12 @@
  */
 import { isIPv4 } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { CloudResult } from '../../core/cloud/calls.js';
-import type { SlotLaunch } from '../../core/cloud/slot-generation.js';
-import { launchFromTags, TAG } from '../../core/cloud/tags.js';
-import { failure, type Result, success } from '../../core/result.js';
-import { type WallMs, wallMs } from '../../core/time.js';
-import type { Imds, ImdsResponse } from './imds.js';
+import type { CloudResult } from '@synkti/core/cloud/calls';
+import type { SlotLaunch } from '@synkti/core/cloud/slot-generation';
+import { launchFromTags, TAG } from '@synkti/core/cloud/tags';
+import { failure, type Result, success } from '@synkti/core/result';
+import { type WallMs, wallMs } from '@synkti/core/time';
+import type { Imds, ImdsResponse } from './imds.ts';
 
 export interface Identity {
   readonly instanceId: string;

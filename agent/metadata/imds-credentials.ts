@@ -2,10 +2,10 @@
  * Provides the credentials of the instance's role to all of the agent's AWS clients. The SDK's own provider is not
  * used, because it falls back to IMDSv1, and would be a second IMDS client that ignores the backoff of the first.
  */
-import type { Credentials } from '../../aws/client.js';
-import { isObject, jsonIn } from '../../core/text/json.js';
-import { MINUTE_MS } from '../../core/units.js';
-import type { Imds } from './imds.js';
+import type { Credentials } from '@synkti/aws/client';
+import { isObject, jsonIn } from '@synkti/core/text/json';
+import { MINUTE_MS } from '@synkti/core/units';
+import type { Imds } from './imds.ts';
 
 /** AWS publishes new credentials at least five minutes before the old ones expire, which is also when the SDK asks. */
 const RENEW_BEFORE_MS = 5 * MINUTE_MS;

@@ -1,7 +1,7 @@
-import { pause } from '../../aws/pause.js';
-import { SIGNAL_NAMES, SIGNALS, type Signal } from '../../core/interruption/signals.js';
-import type { MonoMs } from '../../core/time.js';
-import type { Imds } from './imds.js';
+import { pause } from '@synkti/aws/pause';
+import { SIGNAL_NAMES, SIGNALS, type Signal } from '@synkti/core/interruption/signals';
+import type { MonoMs } from '@synkti/core/time';
+import type { Imds } from './imds.ts';
 
 /** A poller waits at most this long for the client's backoff to end before it checks again. */
 const MAX_BACKOFF_WAIT_MS = 10_000;

@@ -7,10 +7,10 @@
  * never gives up and never throws: a request without a response has status 0, and the caller tries again later.
  */
 import { Agent } from 'node:http';
-import { backoffMs } from '../../core/backoff.js';
-import { after, type Context, type MonoMs, monoMs } from '../../core/time.js';
-import { MINUTE_MS, SECOND_MS } from '../../core/units.js';
-import { sendHttpRequest } from '../base/http-client.js';
+import { backoffMs } from '@synkti/core/backoff';
+import { after, type Context, type MonoMs, monoMs } from '@synkti/core/time';
+import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { sendHttpRequest } from '../base/http-client.ts';
 
 export interface Imds {
   /** Reads a path below `/latest/`, given without a leading slash. During a backoff, it returns status 0 at once. */

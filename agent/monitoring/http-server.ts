@@ -6,9 +6,9 @@
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { hostName, isLoopbackName } from '../../core/loopback.js';
-import { messageOf } from '../../core/text/error-message.js';
-import { METRICS_CONTENT_TYPE } from '../base/metrics.js';
+import { hostName, isLoopbackName } from '@synkti/core/loopback';
+import { messageOf } from '@synkti/core/text/error-message';
+import { METRICS_CONTENT_TYPE } from '../base/metrics.ts';
 
 /** Each function returns the current contents of the page with its name. */
 export interface Pages extends Readonly<Record<(typeof JSON_PAGES)[number], () => unknown>> {

@@ -3,12 +3,12 @@
  * Prometheus conventions: `DeregistrationTime` becomes `synkti_deregistration_time_milliseconds`. docs/events.md
  * describes each metric.
  */
-import type { CloudErrorKind } from '../../core/cloud/calls.js';
-import { drainMetrics } from '../../core/drain/steps.js';
-import { classifyError, ERROR_CLASSES, ERROR_METRICS, type ErrorClass } from '../../core/fallback/outcome.js';
-import { type MetricName, prometheusName } from '../../core/metrics.js';
-import type { NodeState } from '../../core/node/state.js';
-import { type Sample, sample } from '../base/metrics.js';
+import type { CloudErrorKind } from '@synkti/core/cloud/calls';
+import { drainMetrics } from '@synkti/core/drain/steps';
+import { classifyError, ERROR_CLASSES, ERROR_METRICS, type ErrorClass } from '@synkti/core/fallback/outcome';
+import { type MetricName, prometheusName } from '@synkti/core/metrics';
+import type { NodeState } from '@synkti/core/node/state';
+import { type Sample, sample } from '../base/metrics.ts';
 
 /** @param calls the number of AWS calls under keys such as `launch capacity`, as host.ts counts them */
 export function monitoringSamples(state: NodeState, calls: Readonly<Record<string, number>>): Sample[] {

@@ -3,17 +3,17 @@
  * pages show only the current startup step. Users and tools read these pages, so their field and metric names must not
  * change.
  */
-import { gossipHealth, members } from '../../core/gossip/gossip.js';
-import { reportedHealth } from '../../core/node/health/workload-health.js';
-import { shouldRunHere } from '../../core/node/replicas/replicas.js';
-import type { NodeState } from '../../core/node/state.js';
-import { renderMetrics, type Sample, sample } from '../base/metrics.js';
-import type { GossipCounters } from '../gossip/gossip-socket.js';
-import type { NodeHost } from '../host/host.js';
-import type { Imds } from '../metadata/imds.js';
-import type { TasksHost } from '../tasks/host.js';
-import type { Pages } from './http-server.js';
-import { monitoringSamples } from './monitoring-metrics.js';
+import { gossipHealth, members } from '@synkti/core/gossip/gossip';
+import { reportedHealth } from '@synkti/core/node/health/workload-health';
+import { shouldRunHere } from '@synkti/core/node/replicas/replicas';
+import type { NodeState } from '@synkti/core/node/state';
+import { renderMetrics, type Sample, sample } from '../base/metrics.ts';
+import type { GossipCounters } from '../gossip/gossip-socket.ts';
+import type { NodeHost } from '../host/host.ts';
+import type { Imds } from '../metadata/imds.ts';
+import type { TasksHost } from '../tasks/host.ts';
+import type { Pages } from './http-server.ts';
+import { monitoringSamples } from './monitoring-metrics.ts';
 
 /** The parts of a started node that the pages read. */
 export interface RunningNode {

@@ -1,9 +1,9 @@
 /** Measures the node for the cluster's dashboard, and collects the figures of all nodes if it is its turn: see core/utilization.ts. */
-import type { Cloud } from '../../aws/cloud.js';
-import { liveMembers } from '../../core/gossip/gossip.js';
-import type { ReadonlyState } from '../../core/node/access.js';
-import { isPoller } from '../../core/node/peers/membership.js';
-import type { Context } from '../../core/time.js';
+import type { Cloud } from '@synkti/aws/cloud';
+import { liveMembers } from '@synkti/core/gossip/gossip';
+import type { ReadonlyState } from '@synkti/core/node/access';
+import { isPoller } from '@synkti/core/node/peers/membership';
+import type { Context } from '@synkti/core/time';
 import {
   DASHBOARD_KEY,
   hasDashboard,
@@ -13,8 +13,8 @@ import {
   UTILIZATION_REQUEST,
   type Utilization,
   utilizationIn,
-} from '../../core/utilization.js';
-import type { GossipSocket } from '../gossip/gossip-socket.js';
+} from '@synkti/core/utilization';
+import type { GossipSocket } from '../gossip/gossip-socket.ts';
 
 /** The time between two reports, and the time that one covers, in polls of the spec. On AWS, a poll is a minute. */
 const REPORT_POLLS = 2;

@@ -3,25 +3,25 @@
  * metrics, exchanges hints with the other relays, and sends the requests of a conversation to the chosen nodes.
  */
 import type { ClientRequest } from 'node:http';
-import { type CacheUse, cacheUseBetween, readCacheUse } from '../../core/engine/cache.js';
-import type { ErrorReport } from '../../core/relay/affinity/engine-errors.js';
-import type { Hints } from '../../core/relay/affinity/hints.js';
-import type { Home } from '../../core/relay/affinity/homes.js';
-import { EngineNodes, type NodeList, pollPauseMs } from '../../core/relay/affinity/nodes.js';
-import { Route, type Visit } from '../../core/relay/affinity/route.js';
-import { Router } from '../../core/relay/affinity/router.js';
-import type { Detour } from '../../core/relay/recent.js';
-import type { AnswerRequest } from '../../core/relay/request.js';
-import { messageOf } from '../../core/text/error-message.js';
-import { after } from '../../core/time.js';
-import { MIB, SECOND_MS } from '../../core/units.js';
-import { sendHttpRequest } from '../base/http-client.js';
-import type { Log } from '../base/log.js';
-import { checksum } from './checksum.js';
-import type { RelayCounters } from './counters.js';
-import type { Engines, Sender } from './engine.js';
-import { now } from './forward.js';
-import { type PeerOptions, Peers } from './peers.js';
+import { type CacheUse, cacheUseBetween, readCacheUse } from '@synkti/core/engine/cache';
+import type { ErrorReport } from '@synkti/core/relay/affinity/engine-errors';
+import type { Hints } from '@synkti/core/relay/affinity/hints';
+import type { Home } from '@synkti/core/relay/affinity/homes';
+import { EngineNodes, type NodeList, pollPauseMs } from '@synkti/core/relay/affinity/nodes';
+import { Route, type Visit } from '@synkti/core/relay/affinity/route';
+import { Router } from '@synkti/core/relay/affinity/router';
+import type { Detour } from '@synkti/core/relay/recent';
+import type { AnswerRequest } from '@synkti/core/relay/request';
+import { messageOf } from '@synkti/core/text/error-message';
+import { after } from '@synkti/core/time';
+import { MIB, SECOND_MS } from '@synkti/core/units';
+import { sendHttpRequest } from '../base/http-client.ts';
+import type { Log } from '../base/log.ts';
+import { checksum } from './checksum.ts';
+import type { RelayCounters } from './counters.ts';
+import type { Engines, Sender } from './engine.ts';
+import { now } from './forward.ts';
+import { type PeerOptions, Peers } from './peers.ts';
 
 export interface AffinityOptions {
   readonly readNodes: () => Promise<NodeList>;

@@ -2,7 +2,7 @@
  * The checksum of prompts. A request needs hundreds of them, and zlib's CRC would convert each piece to UTF-8 first. This
  * one copies only the low byte of each character. Different texts rarely agree in all of those, which costs a cache miss.
  */
-import type { Checksum } from '../../core/relay/affinity/conversation.js';
+import type { Checksum } from '@synkti/core/relay/affinity/conversation';
 
 const words = new Int32Array(2_048);
 const bytes = Buffer.from(words.buffer);

@@ -1,9 +1,9 @@
-import type { CacheUse } from '../../core/engine/cache.js';
-import { answersText, type Detour, RecentWindow } from '../../core/relay/recent.js';
-import type { AnswerResult, ContinuationCause } from '../../core/relay/session.js';
-import type { MonoMs } from '../../core/time.js';
-import { SECOND_MS } from '../../core/units.js';
-import { renderMetrics, sample } from '../base/metrics.js';
+import type { CacheUse } from '@synkti/core/engine/cache';
+import { answersText, type Detour, RecentWindow } from '@synkti/core/relay/recent';
+import type { AnswerResult, ContinuationCause } from '@synkti/core/relay/session';
+import type { MonoMs } from '@synkti/core/time';
+import { SECOND_MS } from '@synkti/core/units';
+import { renderMetrics, sample } from '../base/metrics.ts';
 
 /** A silence is counted once for each of these durations that it exceeds. */
 const SILENCE_THRESHOLDS_S = [1, 3, 10, 30];

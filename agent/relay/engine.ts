@@ -4,10 +4,10 @@
  */
 import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
-import { lacksModel } from '../../core/relay/context.js';
-import { contextLengthIn, Lookup } from '../../core/relay/lookups.js';
-import { isObject, type JsonObject, jsonIn } from '../../core/text/json.js';
-import { MIB, MINUTE_MS } from '../../core/units.js';
+import { lacksModel } from '@synkti/core/relay/context';
+import { contextLengthIn, Lookup } from '@synkti/core/relay/lookups';
+import { isObject, type JsonObject, jsonIn } from '@synkti/core/text/json';
+import { MIB, MINUTE_MS } from '@synkti/core/units';
 
 export type Headers = Readonly<Record<string, string | string[] | undefined>>;
 

@@ -3,8 +3,8 @@
  * the reconciler, which runs too rarely for the alarm of a deployment.
  */
 import { CloudWatchClient, PutMetricDataCommand } from '@aws-sdk/client-cloudwatch';
-import { type ClientConfig, clientOptions } from '../../aws/client.js';
-import type { ErrorReport } from '../../core/relay/affinity/engine-errors.js';
+import { type ClientConfig, clientOptions } from '@synkti/aws/client';
+import type { ErrorReport } from '@synkti/core/relay/affinity/engine-errors';
 
 const TIMEOUT_MS = 5_000;
 

@@ -15,9 +15,9 @@ import {
   isHopeless,
   noteFirstText,
   takeCopy,
-} from '../../core/relay/attempts.js';
-import { eventOf } from '../../core/relay/chunks.js';
-import { MAX_CONTEXT_REFUSALS, refusedContext } from '../../core/relay/context.js';
+} from '@synkti/core/relay/attempts';
+import { eventOf } from '@synkti/core/relay/chunks';
+import { MAX_CONTEXT_REFUSALS, refusedContext } from '@synkti/core/relay/context';
 import {
   canCopy,
   hasEnd,
@@ -25,9 +25,9 @@ import {
   type LongestResponse,
   MAX_FORWARD_CRASHES,
   nextForwardMs,
-} from '../../core/relay/forwarding.js';
-import { interruption } from '../../core/relay/request.js';
-import { type MonoMs, monoMs } from '../../core/time.js';
+} from '@synkti/core/relay/forwarding';
+import { interruption } from '@synkti/core/relay/request';
+import { type MonoMs, monoMs } from '@synkti/core/time';
 import {
   type BufferedResponse,
   bufferResponse,
@@ -35,7 +35,7 @@ import {
   type Headers,
   type Sender,
   type Sent,
-} from './engine.js';
+} from './engine.ts';
 
 export const now = (): MonoMs => monoMs(performance.now());
 

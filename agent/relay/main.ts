@@ -11,11 +11,11 @@
  * credentials, and finds the other relays with the agent's SYNKTI_NODE_IP and SYNKTI_NODES_FILE. With ENGINES_CLUSTER,
  * it publishes the errors of the engines under that name.
  */
-import { messageOf } from '../../core/text/error-message.js';
-import { createLog } from '../base/log.js';
-import type { AffinityOptions } from './affinity.js';
-import { HINT_PORT } from './peers.js';
-import { Relay } from './server.js';
+import { messageOf } from '@synkti/core/text/error-message';
+import { createLog } from '../base/log.ts';
+import type { AffinityOptions } from './affinity.ts';
+import { HINT_PORT } from './peers.ts';
+import { Relay } from './server.ts';
 
 function exitInvalid(name: string, expected: string): never {
   process.stderr.write(`${name} is ${JSON.stringify(process.env[name] ?? '')}. Use ${expected}.\n`);
@@ -37,10 +37,10 @@ async function readAffinity(): Promise<AffinityOptions | undefined> {
     /^arn:[\w-]+:elasticloadbalancing:([\w-]+):\d+:targetgroup\//.exec(arn)?.[1] ??
     exitInvalid('ENGINES_TARGET_GROUP', 'the ARN of the target group of the engines');
   // Only a relay with affinity loads the SDK.
-  const { targetReader } = await import('./targets.js');
+  const { targetReader } = await import('./targets.ts');
   const peers = address && nodesFile ? { address, port: HINT_PORT, nodesFile } : undefined;
   const cluster = process.env.ENGINES_CLUSTER;
-  const publishErrors = cluster ? (await import('./error-metrics.js')).errorPublisher(cluster, { region }) : undefined;
+  const publishErrors = cluster ? (await import('./error-metrics.ts')).errorPublisher(cluster, { region }) : undefined;
   return { readNodes: targetReader(arn, { region }), publishErrors, peers };
 }
 

@@ -1,9 +1,9 @@
 /** Carries hints between the relays of a cluster. Only they can reach the port, by their security group. */
 import { createSocket } from 'node:dgram';
 import { readFile } from 'node:fs/promises';
-import { type Hints, parseHints } from '../../core/relay/affinity/hints.js';
-import { isObject, jsonIn } from '../../core/text/json.js';
-import type { Log } from '../base/log.js';
+import { type Hints, parseHints } from '@synkti/core/relay/affinity/hints';
+import { isObject, jsonIn } from '@synkti/core/text/json';
+import type { Log } from '../base/log.ts';
 
 /** lib/relay-affinity.ts opens this port. */
 export const HINT_PORT = 7948;

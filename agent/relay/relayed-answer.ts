@@ -4,9 +4,8 @@
  * engines do.
  */
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { createParser } from 'eventsource-parser';
-import type { Lookup } from '../../core/relay/lookups.js';
-import type { AnswerRequest } from '../../core/relay/request.js';
+import type { Lookup } from '@synkti/core/relay/lookups';
+import type { AnswerRequest } from '@synkti/core/relay/request';
 import {
   type AnswerResult,
   AnswerSession,
@@ -15,12 +14,13 @@ import {
   type SessionError,
   type SessionHost,
   type SharedLimits,
-} from '../../core/relay/session.js';
-import { messageOf } from '../../core/text/error-message.js';
-import type { JsonObject } from '../../core/text/json.js';
-import type { MonoMs } from '../../core/time.js';
-import type { Log } from '../base/log.js';
-import type { RelayCounters } from './counters.js';
+} from '@synkti/core/relay/session';
+import { messageOf } from '@synkti/core/text/error-message';
+import type { JsonObject } from '@synkti/core/text/json';
+import type { MonoMs } from '@synkti/core/time';
+import { createParser } from 'eventsource-parser';
+import type { Log } from '../base/log.ts';
+import type { RelayCounters } from './counters.ts';
 import {
   type BufferedResponse,
   bufferResponse,
@@ -29,8 +29,8 @@ import {
   type Headers,
   type Sender,
   type Sent,
-} from './engine.js';
-import { now, sendBuffered, sendJson } from './forward.js';
+} from './engine.ts';
+import { now, sendBuffered, sendJson } from './forward.ts';
 
 /** What all answers of a relay share. */
 export interface RelayContext {

@@ -11,18 +11,18 @@
  *     /tokenize, ...   other endpoints of the engines, for clients that have the engines' API key
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import { noExtraRequests } from '../../core/relay/attempts.js';
-import { isScaleOutPath, LongestResponse } from '../../core/relay/forwarding.js';
-import { ParserTime } from '../../core/relay/parser-time.js';
-import { type AnswerApi, type AnswerRequest, PATHS, parseRequest } from '../../core/relay/request.js';
-import { MIB } from '../../core/units.js';
-import type { Log } from '../base/log.js';
-import { METRICS_CONTENT_TYPE } from '../base/metrics.js';
-import { Affinity, type AffinityOptions } from './affinity.js';
-import { RelayCounters } from './counters.js';
-import { Engines, forwardableHeaders, type Headers } from './engine.js';
-import { type Forwarding, forward, forwardIfAuthorized, now, sendJson } from './forward.js';
-import { type RelayContext, RelayedAnswer } from './relayed-answer.js';
+import { noExtraRequests } from '@synkti/core/relay/attempts';
+import { isScaleOutPath, LongestResponse } from '@synkti/core/relay/forwarding';
+import { ParserTime } from '@synkti/core/relay/parser-time';
+import { type AnswerApi, type AnswerRequest, PATHS, parseRequest } from '@synkti/core/relay/request';
+import { MIB } from '@synkti/core/units';
+import type { Log } from '../base/log.ts';
+import { METRICS_CONTENT_TYPE } from '../base/metrics.ts';
+import { Affinity, type AffinityOptions } from './affinity.ts';
+import { RelayCounters } from './counters.ts';
+import { Engines, forwardableHeaders, type Headers } from './engine.ts';
+import { type Forwarding, forward, forwardIfAuthorized, now, sendJson } from './forward.ts';
+import { type RelayContext, RelayedAnswer } from './relayed-answer.ts';
 
 interface RelayOptions {
   /** The address of the model cluster's load balancer. */

@@ -1,9 +1,9 @@
 /** Reads the nodes of the engines from their target group, with the role of the relay's workload. */
 import { EC2Client } from '@aws-sdk/client-ec2';
 import { ElasticLoadBalancingV2Client } from '@aws-sdk/client-elastic-load-balancing-v2';
-import { type ClientConfig, clientOptions } from '../../aws/client.js';
-import { describeInstances, describeTargets } from '../../aws/describe.js';
-import type { NodeList } from '../../core/relay/affinity/nodes.js';
+import { type ClientConfig, clientOptions } from '@synkti/aws/client';
+import { describeInstances, describeTargets } from '@synkti/aws/describe';
+import type { NodeList } from '@synkti/core/relay/affinity/nodes';
 
 const TIMEOUT_MS = 5_000;
 /** EC2 allows this many values in the filters of a call. Further nodes follow in the next one. */

@@ -7,17 +7,17 @@
 import { once } from 'node:events';
 import type { AddressInfo, Server } from 'node:net';
 import { join } from 'node:path';
-import type { Cloud } from '../../aws/cloud.js';
-import { failure, type Result, success } from '../../core/result.js';
-import { messageOf } from '../../core/text/error-message.js';
-import type { Log } from '../base/log.js';
-import { nodeMask } from '../base/node-mask.js';
-import { createEcsEndpoint, type EcsEndpoint } from './ecs-endpoint.js';
-import { createEmulatorForwarder } from './emulator-forwarder.js';
-import { CONTAINER_PATH, createEndpoint, secretHostName } from './endpoint.js';
-import { createCredentialsProvider } from './renewal.js';
-import { loadRole, type RoleCredentials, type SavedRole, saveRole } from './saved.js';
-import { LOOPBACK, proxyBypass, type Variables } from './variables.js';
+import type { Cloud } from '@synkti/aws/cloud';
+import { failure, type Result, success } from '@synkti/core/result';
+import { messageOf } from '@synkti/core/text/error-message';
+import type { Log } from '../base/log.ts';
+import { nodeMask } from '../base/node-mask.ts';
+import { createEcsEndpoint, type EcsEndpoint } from './ecs-endpoint.ts';
+import { createEmulatorForwarder } from './emulator-forwarder.ts';
+import { CONTAINER_PATH, createEndpoint, secretHostName } from './endpoint.ts';
+import { createCredentialsProvider } from './renewal.ts';
+import { loadRole, type RoleCredentials, type SavedRole, saveRole } from './saved.ts';
+import { LOOPBACK, proxyBypass, type Variables } from './variables.ts';
 
 /** `host` is a process or a container on the node's network. `bridge` is a container with its own network. */
 type Network = 'bridge' | 'host';

@@ -5,9 +5,9 @@
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import { messageOf } from '../../core/text/error-message.js';
-import type { Log } from '../base/log.js';
-import { equalsInConstantTime, REQUEST_TIMEOUT_MS, refuse, type ServedRole, sendCredentials } from './endpoint.js';
+import { messageOf } from '@synkti/core/text/error-message';
+import type { Log } from '../base/log.ts';
+import { equalsInConstantTime, REQUEST_TIMEOUT_MS, refuse, type ServedRole, sendCredentials } from './endpoint.ts';
 
 export const ECS_ADDRESS = '169.254.170.2';
 

@@ -1,6 +1,6 @@
 import { connect, createServer, type Server } from 'node:net';
 import { pipeline } from 'node:stream';
-import { isLoopbackName } from '../../core/loopback.js';
+import { isLoopbackName } from '@synkti/core/loopback';
 
 /**
  * In a rehearsal, the AWS emulator listens on loopback, which a container with its own network cannot reach. Returns a

@@ -10,8 +10,8 @@
  */
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import type { CredentialsProvider } from './renewal.js';
-import type { RoleCredentials } from './saved.js';
+import type { CredentialsProvider } from './renewal.ts';
+import type { RoleCredentials } from './saved.ts';
 
 export const CONTAINER_PATH = '/credentials';
 const IMDS_TOKEN_PATH = '/latest/api/token';

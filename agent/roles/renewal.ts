@@ -2,10 +2,10 @@
  * Keeps the credentials of one role fresh. AWS SDKs wait only about a second for a credentials endpoint, so the agent
  * renews them in the background instead of calling STS when a workload asks.
  */
-import { pause } from '../../aws/pause.js';
-import { mustExist } from '../../core/invariant.js';
-import { type Result, success } from '../../core/result.js';
-import type { RoleCredentials } from './saved.js';
+import { pause } from '@synkti/aws/pause';
+import { mustExist } from '@synkti/core/invariant';
+import { type Result, success } from '@synkti/core/result';
+import type { RoleCredentials } from './saved.ts';
 
 /**
  * Credentials are renewed after this fraction of their lifetime, which is one hour when one role assumes another. A

@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { isObject, jsonIn } from '../../core/text/json.js';
+import { isObject, jsonIn } from '@synkti/core/text/json';
 
 export interface RoleCredentials {
   readonly accessKeyId: string;

@@ -1,6 +1,6 @@
 /** Keeps the variables of a workload and of its image from getting between its SDK and the agent. */
-import { ECS_ADDRESS } from './ecs-endpoint.js';
-import { DOMAIN } from './endpoint.js';
+import { ECS_ADDRESS } from './ecs-endpoint.ts';
+import { DOMAIN } from './endpoint.ts';
 
 export type Variables = Readonly<Record<string, string>>;
 

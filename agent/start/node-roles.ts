@@ -1,10 +1,10 @@
-import type { Spec } from '../../core/spec/spec.js';
-import { withoutStatus } from '../drivers/docker-call.js';
-import { localHost } from '../drivers/node-address.js';
-import { createDockerClient } from '../machine/config.js';
-import { createRoles, type WorkloadAccess } from '../roles/access.js';
-import type { Variables } from '../roles/variables.js';
-import type { Agent } from './runtime.js';
+import type { Spec } from '@synkti/core/spec/spec';
+import { withoutStatus } from '../drivers/docker-call.ts';
+import { localHost } from '../drivers/node-address.ts';
+import { createDockerClient } from '../machine/config.ts';
+import { createRoles, type WorkloadAccess } from '../roles/access.ts';
+import type { Variables } from '../roles/variables.ts';
+import type { Agent } from './runtime.ts';
 
 /** Sets up the IAM roles of this node's workloads. Returns a function that finds a workload's access by its name. */
 export const createNodeRoles = (

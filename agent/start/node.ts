@@ -3,30 +3,30 @@
  * everything that sends events to it: the gossip socket, the workloads, the metadata service, and the usage reports.
  */
 
-import { listNodes } from '../../core/node/peers/node-list.js';
-import { versionToPin } from '../../core/node/release/own-pins.js';
-import type { ReleaseRecord } from '../../core/release/record.js';
-import { specToRun } from '../../core/release/versions.js';
-import { failure, type Result, success } from '../../core/result.js';
-import type { Spec } from '../../core/spec/spec.js';
-import { openTasksIn } from '../../core/tasks/worker/summary.js';
-import { messageOf } from '../../core/text/error-message.js';
-import { retryStartupStep } from '../base/retry.js';
-import { withStoredVariables } from '../base/variables.js';
-import { type Envelope, type GossipSocket, openGossipSocket } from '../gossip/gossip-socket.js';
-import { createEnvelope, readKeyring } from '../gossip/keyring.js';
-import { DIRECT, throughTunnel } from '../gossip/route.js';
-import { NodeHost, type NodeHostOptions } from '../host/host.js';
-import { maintainNodesFile, nodesFilePath } from '../host/nodes-file.js';
-import { queueToWatch, watchBacklog } from '../host/sqs-backlog.js';
-import { DISKS, watchDisks } from '../machine/full-disk.js';
-import { measureMachine } from '../machine/machine-size.js';
-import { meterUtilization, readGpus, startUsageReports } from '../machine/usage.js';
-import { pollImds } from '../metadata/imds-poller.js';
-import { UtilizationReporter } from '../monitoring/utilization.js';
-import { addressForWorkloads, type EventTargets, setUpWorkloads } from './node-workloads.js';
-import type { Agent } from './runtime.js';
-import { createController, createReleaseReader, readSecret, readSpec } from './start.js';
+import { listNodes } from '@synkti/core/node/peers/node-list';
+import { versionToPin } from '@synkti/core/node/release/own-pins';
+import type { ReleaseRecord } from '@synkti/core/release/record';
+import { specToRun } from '@synkti/core/release/versions';
+import { failure, type Result, success } from '@synkti/core/result';
+import type { Spec } from '@synkti/core/spec/spec';
+import { openTasksIn } from '@synkti/core/tasks/worker/summary';
+import { messageOf } from '@synkti/core/text/error-message';
+import { retryStartupStep } from '../base/retry.ts';
+import { withStoredVariables } from '../base/variables.ts';
+import { type Envelope, type GossipSocket, openGossipSocket } from '../gossip/gossip-socket.ts';
+import { createEnvelope, readKeyring } from '../gossip/keyring.ts';
+import { DIRECT, throughTunnel } from '../gossip/route.ts';
+import { NodeHost, type NodeHostOptions } from '../host/host.ts';
+import { maintainNodesFile, nodesFilePath } from '../host/nodes-file.ts';
+import { queueToWatch, watchBacklog } from '../host/sqs-backlog.ts';
+import { DISKS, watchDisks } from '../machine/full-disk.ts';
+import { measureMachine } from '../machine/machine-size.ts';
+import { meterUtilization, readGpus, startUsageReports } from '../machine/usage.ts';
+import { pollImds } from '../metadata/imds-poller.ts';
+import { UtilizationReporter } from '../monitoring/utilization.ts';
+import { addressForWorkloads, type EventTargets, setUpWorkloads } from './node-workloads.ts';
+import type { Agent } from './runtime.ts';
+import { createController, createReleaseReader, readSecret, readSpec } from './start.ts';
 
 /** Retries a named startup step until it succeeds. Returns null if the startup is aborted. */
 type RunStep = <T>(name: string, attempt: () => Promise<Result<T>>) => Promise<T | null>;

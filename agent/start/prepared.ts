@@ -4,11 +4,11 @@
  * in bytes written to disk, which works for every kind of download.
  */
 import { existsSync, readFileSync } from 'node:fs';
-import { pause } from '../../aws/pause.js';
-import { type Progress, progressTag } from '../../core/cloud/tags.js';
-import { sum } from '../../core/sum.js';
-import type { Context } from '../../core/time.js';
-import { MIB, MINUTE_MS } from '../../core/units.js';
+import { pause } from '@synkti/aws/pause';
+import { type Progress, progressTag } from '@synkti/core/cloud/tags';
+import { sum } from '@synkti/core/sum';
+import type { Context } from '@synkti/core/time';
+import { MIB, MINUTE_MS } from '@synkti/core/units';
 
 const POLL_MS = 1_000;
 /**

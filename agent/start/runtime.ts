@@ -2,17 +2,17 @@
  * The objects that all parts of the agent share. main.ts builds them in two stages: the `Runtime` exists from the
  * start, and becomes an `Agent` once the instance is identified.
  */
-import type { ClientConfig } from '../../aws/client.js';
-import type { Cloud } from '../../aws/cloud.js';
-import { VERSION } from '../../aws/version.js';
-import type { POWER_OFF_EXIT_CODE } from '../../core/node/port.js';
-import type { Context } from '../../core/time.js';
-import type { Log } from '../base/log.js';
-import type { Config } from '../machine/config.js';
-import type { Identity } from '../metadata/identity.js';
-import { createImds, type Imds } from '../metadata/imds.js';
-import type { AgentStatus } from '../monitoring/pages.js';
-import { recordCleanExit } from './terminate-self.js';
+import type { ClientConfig } from '@synkti/aws/client';
+import type { Cloud } from '@synkti/aws/cloud';
+import { VERSION } from '@synkti/aws/version';
+import type { POWER_OFF_EXIT_CODE } from '@synkti/core/node/port';
+import type { Context } from '@synkti/core/time';
+import type { Log } from '../base/log.ts';
+import type { Config } from '../machine/config.ts';
+import type { Identity } from '../metadata/identity.ts';
+import { createImds, type Imds } from '../metadata/imds.ts';
+import type { AgentStatus } from '../monitoring/pages.ts';
+import { recordCleanExit } from './terminate-self.ts';
 
 /** The exit codes of an orderly shutdown. The second one makes the machine power off. */
 type ExitCode = 0 | typeof POWER_OFF_EXIT_CODE;

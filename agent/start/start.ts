@@ -2,17 +2,17 @@
  * The building blocks with which node.ts starts a node. Each function that calls AWS makes a single attempt, and leaves
  * retries to its caller.
  */
-import type { Cloud } from '../../aws/cloud.js';
-import type { CloudError } from '../../core/cloud/calls.js';
-import { createNode } from '../../core/node/node.js';
-import type { NodeState } from '../../core/node/state.js';
-import { parseReleaseOrNull, type ReleaseRecord } from '../../core/release/record.js';
-import { failure, type Result, success } from '../../core/result.js';
-import { parseSpec } from '../../core/spec/parse.js';
-import { type Spec, specParameterName } from '../../core/spec/spec.js';
-import type { Context } from '../../core/time.js';
-import { measureMachine } from '../machine/machine-size.js';
-import type { Identity } from '../metadata/identity.js';
+import type { Cloud } from '@synkti/aws/cloud';
+import type { CloudError } from '@synkti/core/cloud/calls';
+import { createNode } from '@synkti/core/node/node';
+import type { NodeState } from '@synkti/core/node/state';
+import { parseReleaseOrNull, type ReleaseRecord } from '@synkti/core/release/record';
+import { failure, type Result, success } from '@synkti/core/result';
+import { parseSpec } from '@synkti/core/spec/parse';
+import { type Spec, specParameterName } from '@synkti/core/spec/spec';
+import type { Context } from '@synkti/core/time';
+import { measureMachine } from '../machine/machine-size.ts';
+import type { Identity } from '../metadata/identity.ts';
 
 const CALL_TIMEOUT_MS = 5_000;
 /**

@@ -9,20 +9,20 @@
  *
  * In a rehearsal without Docker, a stub has no sidecars and no registry login, so only IAM covers their secrets.
  */
-import type { Cloud } from '../../aws/cloud.js';
-import { pause } from '../../aws/pause.js';
-import { backoffMs } from '../../core/backoff.js';
-import { specReadSpreadMs } from '../../core/node/release/spec-watch.js';
-import { formerVersion, parseReleaseOrNull, workloadsOf } from '../../core/release/record.js';
-import { failure, type Result, success } from '../../core/result.js';
-import { reservedSecrets, VARIABLE } from '../../core/spec/secrets.js';
-import type { Spec } from '../../core/spec/spec.js';
-import { clusterSecretId } from '../../core/tasks/cluster-secrets.js';
-import { secretAdvice } from '../../core/tasks/secret-advice.js';
-import type { ReadSecret } from '../base/secrets.js';
-import { withStoredVariables } from '../base/variables.js';
-import type { Agent } from './runtime.js';
-import { readSecret, readSpec } from './start.js';
+import type { Cloud } from '@synkti/aws/cloud';
+import { pause } from '@synkti/aws/pause';
+import { backoffMs } from '@synkti/core/backoff';
+import { specReadSpreadMs } from '@synkti/core/node/release/spec-watch';
+import { formerVersion, parseReleaseOrNull, workloadsOf } from '@synkti/core/release/record';
+import { failure, type Result, success } from '@synkti/core/result';
+import { reservedSecrets, VARIABLE } from '@synkti/core/spec/secrets';
+import type { Spec } from '@synkti/core/spec/spec';
+import { clusterSecretId } from '@synkti/core/tasks/cluster-secrets';
+import { secretAdvice } from '@synkti/core/tasks/secret-advice';
+import type { ReadSecret } from '../base/secrets.ts';
+import { withStoredVariables } from '../base/variables.ts';
+import type { Agent } from './runtime.ts';
+import { readSecret, readSpec } from './start.ts';
 
 /** With the default backoff, the attempts outlast a throttling of at least 7 seconds. */
 const MAX_ATTEMPTS = 6;

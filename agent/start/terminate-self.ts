@@ -8,9 +8,9 @@
  */
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { CloudCall, Outcome } from '../../core/cloud/calls.js';
-import { messageOf } from '../../core/text/error-message.js';
-import { MINUTE_MS } from '../../core/units.js';
+import type { CloudCall, Outcome } from '@synkti/core/cloud/calls';
+import { messageOf } from '@synkti/core/text/error-message';
+import { MINUTE_MS } from '@synkti/core/units';
 
 type StartAssessment = 'normal' | 'crash-loop' | 'unrecoverable';
 

@@ -1,7 +1,7 @@
 /** Keeps the list of this node's abilities in the bucket: see core/tasks/queue/nodes/abilities.ts. */
-import { abilitiesKey, RENEW_ABILITIES_MS, writeAbilities } from '../../core/tasks/queue/nodes/abilities.js';
-import { SECOND_MS } from '../../core/units.js';
-import type { TasksHostOptions } from './host.js';
+import { abilitiesKey, RENEW_ABILITIES_MS, writeAbilities } from '@synkti/core/tasks/queue/nodes/abilities';
+import { SECOND_MS } from '@synkti/core/units';
+import type { TasksHostOptions } from './host.ts';
 
 const ATTEMPT_MS = 10 * SECOND_MS;
 

@@ -1,8 +1,8 @@
 /** Finds out how long this node has taken from its launch until it could run tasks. */
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { NodeBoot } from '../../core/tasks/queue/reports/start-times.js';
-import { type WallMs, wallMs } from '../../core/time.js';
+import type { NodeBoot } from '@synkti/core/tasks/queue/reports/start-times';
+import { type WallMs, wallMs } from '@synkti/core/time';
 
 /**
  * Returns when the node was launched and when it became ready for tasks, or undefined if either is unknown. The first

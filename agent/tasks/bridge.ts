@@ -9,16 +9,16 @@
  * Their code is nevertheless in the main bundle, because a separate chunk would cost four times the memory that it
  * saves.
  */
-import { liveMembers } from '../../core/gossip/gossip.js';
-import type { Member, WorkloadHealth } from '../../core/gossip/member.js';
-import { isCordoned, taskDeadlineMs } from '../../core/node/drain/tasks.js';
-import { workerRole } from '../../core/node/scaling/sizing.js';
-import type { NodeState } from '../../core/node/state.js';
-import { capacityIfSmaller } from '../../core/scaling/oversized.js';
-import type { PeerView, WorkerEvent, WorkerRole } from '../../core/tasks/worker/port.js';
-import type { WallMs } from '../../core/time.js';
-import type { Driver } from '../drivers/driver.js';
-import type { TasksHost } from './host.js';
+import { liveMembers } from '@synkti/core/gossip/gossip';
+import type { Member, WorkloadHealth } from '@synkti/core/gossip/member';
+import { isCordoned, taskDeadlineMs } from '@synkti/core/node/drain/tasks';
+import { workerRole } from '@synkti/core/node/scaling/sizing';
+import type { NodeState } from '@synkti/core/node/state';
+import { capacityIfSmaller } from '@synkti/core/scaling/oversized';
+import type { PeerView, WorkerEvent, WorkerRole } from '@synkti/core/tasks/worker/port';
+import type { WallMs } from '@synkti/core/time';
+import type { Driver } from '../drivers/driver.ts';
+import type { TasksHost } from './host.ts';
 
 /** The minimum time between two comparisons of the member list. Drains and cordons are reported without delay. */
 const MEMBER_CHECK_INTERVAL_MS = 200;

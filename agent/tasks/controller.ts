@@ -1,8 +1,8 @@
 /** Wraps the task worker of core/tasks/worker in an object that keeps its state between steps. */
-import type { WorkerEffect, WorkerEvent } from '../../core/tasks/worker/port.js';
-import { summarizeWorker, type WorkerSummary } from '../../core/tasks/worker/summary.js';
-import { countUnsettledTasks, createWorker, stepWorker, type WorkerOptions } from '../../core/tasks/worker/worker.js';
-import type { Context, MonoMs } from '../../core/time.js';
+import type { WorkerEffect, WorkerEvent } from '@synkti/core/tasks/worker/port';
+import { summarizeWorker, type WorkerSummary } from '@synkti/core/tasks/worker/summary';
+import { countUnsettledTasks, createWorker, stepWorker, type WorkerOptions } from '@synkti/core/tasks/worker/worker';
+import type { Context, MonoMs } from '@synkti/core/time';
 
 /** The worker as its host sees it. The host's tests substitute a scripted implementation. */
 export interface TaskController {

@@ -4,34 +4,34 @@
  * executions (execution.ts). Their outcomes go back to the worker as new events.
  */
 
-import type { Store } from '../../aws/store.js';
-import type { NodeView } from '../../core/cloud/calls.js';
-import type { Address, WorkloadHealth } from '../../core/gossip/member.js';
-import { isLocalType } from '../../core/hardware/instance-sizes.js';
-import type { RunningTask } from '../../core/node/port.js';
-import { sourceOf } from '../../core/tasks/queue/continuation/continuation.js';
-import { taskKey } from '../../core/tasks/queue/task.js';
-import type { WorkerEffect, WorkerEvent } from '../../core/tasks/worker/port.js';
-import type { WorkerSummary } from '../../core/tasks/worker/summary.js';
-import { messageOf } from '../../core/text/error-message.js';
-import type { Context } from '../../core/time.js';
-import { HOUR_MS, SECOND_MS } from '../../core/units.js';
-import { EventLoop } from '../base/event-loop.js';
-import type { TransferProcesses } from '../transfer/processes.js';
-import { createMeters } from './bucket/bandwidth.js';
-import { createDownloader } from './bucket/download.js';
-import { createUploader } from './bucket/upload.js';
-import type { TaskController } from './controller.js';
-import { CarriedExecution } from './execution/carried-execution.js';
-import { Execution } from './execution/execution.js';
-import type { TaskNode } from './execution/execution-options.js';
-import { dataDir } from './inputs/data.js';
-import { createFolderCache } from './inputs/folder-cache.js';
-import { createTaskImages } from './inputs/images.js';
-import { Inspector } from './inspection/inspector.js';
-import { decodeMessage, encodeMessage } from './peer-messages.js';
-import { Preparations, type SharedExecutionOptions, withRetryAfterEarlyFill } from './prefetch.js';
-import type { ProgramExit } from './program/program.js';
+import type { Store } from '@synkti/aws/store';
+import type { NodeView } from '@synkti/core/cloud/calls';
+import type { Address, WorkloadHealth } from '@synkti/core/gossip/member';
+import { isLocalType } from '@synkti/core/hardware/instance-sizes';
+import type { RunningTask } from '@synkti/core/node/port';
+import { sourceOf } from '@synkti/core/tasks/queue/continuation/continuation';
+import { taskKey } from '@synkti/core/tasks/queue/task';
+import type { WorkerEffect, WorkerEvent } from '@synkti/core/tasks/worker/port';
+import type { WorkerSummary } from '@synkti/core/tasks/worker/summary';
+import { messageOf } from '@synkti/core/text/error-message';
+import type { Context } from '@synkti/core/time';
+import { HOUR_MS, SECOND_MS } from '@synkti/core/units';
+import { EventLoop } from '../base/event-loop.ts';
+import type { TransferProcesses } from '../transfer/processes.ts';
+import { createMeters } from './bucket/bandwidth.ts';
+import { createDownloader } from './bucket/download.ts';
+import { createUploader } from './bucket/upload.ts';
+import type { TaskController } from './controller.ts';
+import { CarriedExecution } from './execution/carried-execution.ts';
+import { Execution } from './execution/execution.ts';
+import type { TaskNode } from './execution/execution-options.ts';
+import { dataDir } from './inputs/data.ts';
+import { createFolderCache } from './inputs/folder-cache.ts';
+import { createTaskImages } from './inputs/images.ts';
+import { Inspector } from './inspection/inspector.ts';
+import { decodeMessage, encodeMessage } from './peer-messages.ts';
+import { Preparations, type SharedExecutionOptions, withRetryAfterEarlyFill } from './prefetch.ts';
+import type { ProgramExit } from './program/program.ts';
 
 type Effect<Type extends WorkerEffect['type']> = Extract<WorkerEffect, { readonly type: Type }>;
 /** An effect that is addressed to an existing execution. */

@@ -1,7 +1,7 @@
 /** The envelope in which a worker's message travels to a peer. It adds the ID of the sender. */
-import { parseNote, writeNote } from '../../core/tasks/worker/drain/note.js';
-import type { PeerMessage } from '../../core/tasks/worker/port.js';
-import type { Log } from '../base/log.js';
+import { parseNote, writeNote } from '@synkti/core/tasks/worker/drain/note';
+import type { PeerMessage } from '@synkti/core/tasks/worker/port';
+import type { Log } from '../base/log.ts';
 
 export const encodeMessage = (from: string, message: PeerMessage): string =>
   JSON.stringify({ from, note: writeNote(message) });

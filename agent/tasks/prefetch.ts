@@ -5,15 +5,15 @@
  */
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { violatedRule } from '../../core/tasks/rules.js';
-import { preparableInputs } from '../../core/tasks/worker/drain/early-inputs.js';
-import type { WorkerEffect } from '../../core/tasks/worker/port.js';
-import { messageOf } from '../../core/text/error-message.js';
-import { ExecutionInputs } from './execution/execution-inputs.js';
-import type { ExecutionContext, ExecutionOptions } from './execution/execution-options.js';
-import { isNearlyFull, readDiskSpace } from './files/disk-space.js';
-import { type Fill, type FolderCache, removeFolder } from './inputs/folder-cache.js';
-import { isDownloadFailure } from './inputs/workdir.js';
+import { violatedRule } from '@synkti/core/tasks/rules';
+import { preparableInputs } from '@synkti/core/tasks/worker/drain/early-inputs';
+import type { WorkerEffect } from '@synkti/core/tasks/worker/port';
+import { messageOf } from '@synkti/core/text/error-message';
+import { ExecutionInputs } from './execution/execution-inputs.ts';
+import type { ExecutionContext, ExecutionOptions } from './execution/execution-options.ts';
+import { isNearlyFull, readDiskSpace } from './files/disk-space.ts';
+import { type Fill, type FolderCache, removeFolder } from './inputs/folder-cache.ts';
+import { isDownloadFailure } from './inputs/workdir.ts';
 
 /** What the executions and preparations of a node have in common. */
 export type SharedExecutionOptions = Omit<ExecutionOptions, 'spec' | 'fencingToken' | 'restore'>;

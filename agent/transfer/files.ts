@@ -6,7 +6,7 @@
  * compares the open file with the one that the agent saw before it reads or writes a single byte.
  */
 import { closeSync, constants, fstatSync, ftruncateSync, openSync, readSync, writeSync } from 'node:fs';
-import { FileChanged, FileFailed, type FileRef } from './jobs.js';
+import { FileChanged, FileFailed, type FileRef } from './jobs.ts';
 
 /** Returns a function that lends buffers of one size. New ones would cost page faults and garbage collections. */
 export function bufferPool(bytes: number): <T>(use: (buffer: Buffer) => Promise<T>) => Promise<T> {

@@ -1,7 +1,7 @@
-import type { Body, ObjectClient } from '../../aws/object-client.js';
-import type { Transfer } from '../../aws/transfer.js';
-import type { JobRunner } from './jobs.js';
-import { runJob } from './run-job.js';
+import type { Body, ObjectClient } from '@synkti/aws/object-client';
+import type { Transfer } from '@synkti/aws/transfer';
+import type { JobRunner } from './jobs.ts';
+import { runJob } from './run-job.ts';
 
 /**
  * Returns a runner that does its jobs in the calling process, with the AWS SDK. It is the fallback for code that runs

@@ -3,10 +3,10 @@
  * downloading. The agent decides what to transfer, and transfer processes run the jobs (see processes.ts). Jobs and
  * their results must be plain JSON, because they travel between processes.
  */
-import type { RetryPolicy } from '../../aws/retry.js';
-import type { ByteRange, ObjectName, UploadedPart } from '../../aws/transfer.js';
-import type { ChunkContent } from '../../core/tasks/chunks/chunk.js';
-import type { PackRead } from '../../core/tasks/chunks/reads.js';
+import type { RetryPolicy } from '@synkti/aws/retry';
+import type { ByteRange, ObjectName, UploadedPart } from '@synkti/aws/transfer';
+import type { ChunkContent } from '@synkti/core/tasks/chunks/chunk';
+import type { PackRead } from '@synkti/core/tasks/chunks/reads';
 
 /** How a job reaches a content whose path is not simply that of its file. */
 type FileAccess =

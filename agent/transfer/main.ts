@@ -2,9 +2,9 @@
  * The program of a transfer process. It runs the jobs that the agent sends over the IPC channel, reports their results,
  * and exits when the agent disconnects. process.ts is the agent's side.
  */
-import type { BucketAccess } from '../../aws/bucket-access.js';
-import { createObjectClient } from '../../aws/object-client.js';
-import { type SelectChunks, Watermark } from './jobs.js';
+import type { BucketAccess } from '@synkti/aws/bucket-access';
+import { createObjectClient } from '@synkti/aws/object-client';
+import { type SelectChunks, Watermark } from './jobs.ts';
 import {
   batchPerTurn,
   type ChunkReport,
@@ -12,8 +12,8 @@ import {
   HEARTBEAT_MS,
   type JobReport,
   serializeError,
-} from './messages.js';
-import { runJob } from './run-job.js';
+} from './messages.ts';
+import { runJob } from './run-job.ts';
 
 /** The latest access that the agent sent for each bucket. It always arrives before the first job that needs it. */
 const accessByBucket = new Map<string | null, BucketAccess>();

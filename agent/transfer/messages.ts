@@ -1,6 +1,6 @@
 /** The messages between the agent and a transfer process. They need no version, as both sides come from one build. */
-import type { BucketAccess } from '../../aws/bucket-access.js';
-import { Damaged, FileChanged, FileFailed, type Job, type SelectChunks } from './jobs.js';
+import type { BucketAccess } from '@synkti/aws/bucket-access';
+import { Damaged, FileChanged, FileFailed, type Job, type SelectChunks } from './jobs.ts';
 
 /** A message from the agent to a transfer process. */
 export type Command =

@@ -5,11 +5,11 @@
 import { hash } from 'node:crypto';
 import { closeSync, constants, openSync, rmSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Attempt, ObjectClient } from '../../aws/object-client.js';
-import { inParallel } from '../../aws/parallel.js';
-import { findCut, latestCut, MIN_CHUNK_BYTES } from '../../core/tasks/chunks/boundaries.js';
-import { type ChunkContent, MAX_PACK_BYTES, PACK_BYTES } from '../../core/tasks/chunks/chunk.js';
-import { MIB } from '../../core/units.js';
+import type { Attempt, ObjectClient } from '@synkti/aws/object-client';
+import { inParallel } from '@synkti/aws/parallel';
+import { findCut, latestCut, MIN_CHUNK_BYTES } from '@synkti/core/tasks/chunks/boundaries';
+import { type ChunkContent, MAX_PACK_BYTES, PACK_BYTES } from '@synkti/core/tasks/chunks/chunk';
+import { MIB } from '@synkti/core/units';
 import {
   bufferPool,
   fileOperation,
@@ -18,7 +18,7 @@ import {
   withVerifiedFile,
   writeAll,
   writerFor,
-} from './files.js';
+} from './files.ts';
 import {
   type ChunkRange,
   contentMismatch,
@@ -26,7 +26,7 @@ import {
   type FileRef,
   type JobOfType,
   type SelectChunks,
-} from './jobs.js';
+} from './jobs.ts';
 
 /** The search for a cut reads in such steps. Only the rest of a pack's last step is read again, by the next job. */
 const SEARCH_BYTES = 32_768;

@@ -3,10 +3,10 @@
  * hung. main.ts is the process's side, and processes.ts manages the pool.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import type { BucketAccess } from '../../aws/bucket-access.js';
-import { invariant } from '../../core/invariant.js';
-import { SECOND_MS } from '../../core/units.js';
-import type { Job, JobLink, SelectChunks } from './jobs.js';
+import type { BucketAccess } from '@synkti/aws/bucket-access';
+import { invariant } from '@synkti/core/invariant';
+import { SECOND_MS } from '@synkti/core/units';
+import type { Job, JobLink, SelectChunks } from './jobs.ts';
 import {
   batchPerTurn,
   type ChunkReport,
@@ -14,7 +14,7 @@ import {
   deserializeError,
   HEARTBEAT_MS,
   type JobReport,
-} from './messages.js';
+} from './messages.ts';
 
 export interface ProcessOptions {
   /** The bundled code of main.ts. */

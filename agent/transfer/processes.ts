@@ -11,14 +11,14 @@
  */
 import { setMaxListeners } from 'node:events';
 import { availableParallelism, freemem } from 'node:os';
-import { bucketAccess } from '../../aws/bucket-access.js';
-import type { ClientConfig } from '../../aws/client.js';
-import { s3Client } from '../../aws/s3.js';
-import { PACK_BYTES } from '../../core/tasks/chunks/chunk.js';
-import { MIB } from '../../core/units.js';
-import type { Log } from '../base/log.js';
-import type { Job, JobLink, JobResult, JobRunner } from './jobs.js';
-import { type ProcessOptions, TransferProcess } from './process.js';
+import { bucketAccess } from '@synkti/aws/bucket-access';
+import type { ClientConfig } from '@synkti/aws/client';
+import { s3Client } from '@synkti/aws/s3';
+import { PACK_BYTES } from '@synkti/core/tasks/chunks/chunk';
+import { MIB } from '@synkti/core/units';
+import type { Log } from '../base/log.ts';
+import type { Job, JobLink, JobResult, JobRunner } from './jobs.ts';
+import { type ProcessOptions, TransferProcess } from './process.ts';
 
 /** Eight processes can move several GB/s, which is more than the fastest gp3 volume delivers. */
 const MAX_PROCESSES = 8;
@@ -104,7 +104,7 @@ export class TransferProcesses implements JobRunner {
   }
 }
 
-/** The bundled code of main.ts. The build inserts it into the agent (see scripts/transfer-program.ts). */
+/** The bundled code of main.ts. The build inserts it into the agent (see packages/embedded/src/transfer-program.ts). */
 declare const SYNKTI_TRANSFER_PROGRAM: string | undefined;
 
 /**

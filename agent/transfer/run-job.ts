@@ -5,10 +5,10 @@
 import { createHash } from 'node:crypto';
 import { closeSync, constants, fchmodSync, openSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Attempt, Body, ObjectClient } from '../../aws/object-client.js';
-import { NODE_RETRIES } from '../../aws/retry.js';
-import type { ByteRange, ObjectName } from '../../aws/transfer.js';
-import { MIB } from '../../core/units.js';
+import type { Attempt, Body, ObjectClient } from '@synkti/aws/object-client';
+import { NODE_RETRIES } from '@synkti/aws/retry';
+import type { ByteRange, ObjectName } from '@synkti/aws/transfer';
+import { MIB } from '@synkti/core/units';
 import {
   bufferPool,
   fileOperation,
@@ -17,7 +17,7 @@ import {
   withVerifiedFile,
   writeAll,
   writerFor,
-} from './files.js';
+} from './files.ts';
 import {
   contentMismatch,
   type FileRef,
@@ -26,8 +26,8 @@ import {
   type JobOfType,
   type JobResult,
   type Watermark,
-} from './jobs.js';
-import { pack, repack, unpack } from './pack-jobs.js';
+} from './jobs.ts';
+import { pack, repack, unpack } from './pack-jobs.ts';
 
 /** A piece of this size stays in the CPU cache on its way between the file and the encryption or the hash. */
 const PIECE_BYTES = MIB / 4;

@@ -8,22 +8,22 @@ import {
   PutParameterCommand,
   SendCommandCommand,
 } from '@aws-sdk/client-ssm';
-import type { FallbackCalls } from '../../core/cloud/fallback-calls.js';
-import { sumOf } from '../../core/sum.js';
-import { countInOpenKey } from '../../core/tasks/queue/arrays/arrays.js';
-import { OPEN } from '../../core/tasks/queue/keys.js';
-import { wallMs } from '../../core/time.js';
-import { callerOf, type Handlers } from '../calls.js';
-import { type ClientConfig, clientOptions } from '../client.js';
-import { sharedCalls } from '../cloud.js';
-import { describeTargets } from '../describe.js';
-import { regional } from '../regions.js';
-import { hasImage } from '../registry.js';
-import { renewObject } from '../renew-object.js';
-import { deleteObjects, listPage, listSomeVersions, putText, readText } from '../s3.js';
-import { countMessages, sqsClient } from '../sqs.js';
-import { fallbackEc2Calls } from './ec2.js';
-import { findInstanceTypes } from './instance-types.js';
+import type { FallbackCalls } from '@synkti/core/cloud/fallback-calls';
+import { sumOf } from '@synkti/core/sum';
+import { countInOpenKey } from '@synkti/core/tasks/queue/arrays/arrays';
+import { OPEN } from '@synkti/core/tasks/queue/keys';
+import { wallMs } from '@synkti/core/time';
+import { callerOf, type Handlers } from '../calls.ts';
+import { type ClientConfig, clientOptions } from '../client.ts';
+import { sharedCalls } from '../cloud.ts';
+import { describeTargets } from '../describe.ts';
+import { regional } from '../regions.ts';
+import { hasImage } from '../registry.ts';
+import { renewObject } from '../renew-object.ts';
+import { deleteObjects, listPage, listSomeVersions, putText, readText } from '../s3.ts';
+import { countMessages, sqsClient } from '../sqs.ts';
+import { fallbackEc2Calls } from './ec2.ts';
+import { findInstanceTypes } from './instance-types.ts';
 
 /** The pattern of `cluster.onEvent` has the same source. */
 const SOURCE = 'synkti';

@@ -1,7 +1,7 @@
 import { CloudWatchClient, DescribeAlarmsCommand, GetMetricDataCommand } from '@aws-sdk/client-cloudwatch';
 import { CreateServiceLinkedRoleCommand, IAMClient } from '@aws-sdk/client-iam';
-import { clientOptions } from '../client.js';
-import type { OwnCalls } from './cloud.js';
+import { clientOptions } from '../client.ts';
+import type { OwnCalls } from './cloud.ts';
 
 /** The calls to IAM and CloudWatch. A deployment makes them once, so their clients do not outlast them. */
 export const deploymentCalls: OwnCalls = (config) => ({

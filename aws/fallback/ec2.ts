@@ -11,12 +11,12 @@ import {
   GetConsoleOutputCommand,
   type InstanceStatusSummary,
 } from '@aws-sdk/client-ec2';
-import type { FallbackCalls, ImpairedInstance, Orphan } from '../../core/cloud/fallback-calls.js';
-import { TAG } from '../../core/cloud/tags.js';
-import { wallMs } from '../../core/time.js';
-import type { Handlers } from '../calls.js';
-import { describeSpotPrices } from '../describe.js';
-import { allOf } from '../pages.js';
+import type { FallbackCalls, ImpairedInstance, Orphan } from '@synkti/core/cloud/fallback-calls';
+import { TAG } from '@synkti/core/cloud/tags';
+import { wallMs } from '@synkti/core/time';
+import type { Handlers } from '../calls.ts';
+import { describeSpotPrices } from '../describe.ts';
+import { allOf } from '../pages.ts';
 
 /** The limit for instance IDs in a DescribeInstanceStatus call. */
 const IDS_AT_ONCE = 100;

@@ -12,10 +12,10 @@ import {
   type InstanceRequirementsRequest,
   type InstanceTypeInfo,
 } from '@aws-sdk/client-ec2';
-import type { CandidateType, Range, TypeRequirements } from '../../core/sizes/allowed-types.js';
-import { sumOf } from '../../core/sum.js';
-import type { SendOptions } from '../calls.js';
-import { allOf } from '../pages.js';
+import type { CandidateType, Range, TypeRequirements } from '@synkti/core/sizes/allowed-types';
+import { sumOf } from '@synkti/core/sum';
+import type { SendOptions } from '../calls.ts';
+import { allOf } from '../pages.ts';
 
 /** The limit for named types in a DescribeInstanceTypes call. */
 const TYPES_AT_ONCE = 100;

@@ -1,7 +1,7 @@
-import type { AnyCall, AnyOutcome } from '../../core/cloud/fallback-calls.js';
-import type { ClockCall, Script } from '../../core/cloud/script.js';
-import { success } from '../../core/result.js';
-import type { Context, MonoMs } from '../../core/time.js';
+import type { AnyCall, AnyOutcome } from '@synkti/core/cloud/fallback-calls';
+import type { ClockCall, Script } from '@synkti/core/cloud/script';
+import { success } from '@synkti/core/result';
+import type { Context, MonoMs } from '@synkti/core/time';
 
 /** The timeouts of the agents. */
 const TIMEOUT_MS = 5_000;

@@ -1,7 +1,7 @@
 /** Shows the tasks in gates (core/tasks/gates/gate.ts) as users see them. */
 
-import { type Blockage, blockagesOf, type ObstacleState } from '../../core/tasks/gates/blockage.js';
-import { endingsIn, indexEndings, stillAwaited } from '../../core/tasks/gates/decide.js';
+import { type Blockage, blockagesOf, type ObstacleState } from '@synkti/core/tasks/gates/blockage';
+import { endingsIn, indexEndings, stillAwaited } from '@synkti/core/tasks/gates/decide';
 import {
   type Batch,
   countAwaited,
@@ -12,15 +12,15 @@ import {
   parseGate,
   specAt,
   templateAt,
-} from '../../core/tasks/gates/gate.js';
-import { indexesIn } from '../../core/tasks/gates/ranges.js';
-import { withoutIndex } from '../../core/tasks/queue/arrays/member-id.js';
-import { BLOCKED } from '../../core/tasks/queue/keys.js';
-import type { Run } from '../../core/tasks/queue/task.js';
-import { MINUTE_MS } from '../../core/units.js';
-import { inParallel } from '../parallel.js';
-import type { QueueStore } from './store.js';
-import { memberFields, openView, type TaskView } from './view.js';
+} from '@synkti/core/tasks/gates/gate';
+import { indexesIn } from '@synkti/core/tasks/gates/ranges';
+import { withoutIndex } from '@synkti/core/tasks/queue/arrays/member-id';
+import { BLOCKED } from '@synkti/core/tasks/queue/keys';
+import type { Run } from '@synkti/core/tasks/queue/task';
+import { MINUTE_MS } from '@synkti/core/units';
+import { inParallel } from '../parallel.ts';
+import type { QueueStore } from './store.ts';
+import { memberFields, openView, type TaskView } from './view.ts';
 
 /**
  * A submission writes its gates before the tasks that they wait for. For this long, a missing task counts as on its

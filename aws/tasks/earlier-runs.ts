@@ -1,11 +1,11 @@
 /** Finds out how the earlier attempts of a state ended. An attempt that Lambda throttled has submitted no run. */
 
-import { failedKey } from '../../core/tasks/queue/keys.js';
-import { type CheckpointRef, type Lease, type TaskSpec, taskKey } from '../../core/tasks/queue/task.js';
-import { endTask } from './end.js';
-import { TaskHistory } from './history.js';
-import type { QueueStore } from './store.js';
-import { readJournal, type TaskView } from './view.js';
+import { failedKey } from '@synkti/core/tasks/queue/keys';
+import { type CheckpointRef, type Lease, type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
+import { endTask } from './end.ts';
+import { TaskHistory } from './history.ts';
+import type { QueueStore } from './store.ts';
+import { readJournal, type TaskView } from './view.ts';
 
 export interface EarlierRuns {
   /** The lease of a run that is done, although the state did not get its result. */

@@ -5,29 +5,29 @@
  */
 
 import { randomBytes, randomInt } from 'node:crypto';
-import type { Result } from '../../core/result.js';
-import { stateInGate } from '../../core/tasks/gates/decide.js';
-import { type Gate, parseGate } from '../../core/tasks/gates/gate.js';
+import type { Result } from '@synkti/core/result';
+import { stateInGate } from '@synkti/core/tasks/gates/decide';
+import { type Gate, parseGate } from '@synkti/core/tasks/gates/gate';
 import {
   arrayMemberSpec,
   isOpenIn,
   parseArrayPart,
   recordLine,
   withoutMembers,
-} from '../../core/tasks/queue/arrays/arrays.js';
-import { isSnakemakeJob } from '../../core/tasks/queue/files/kept-files.js';
-import { journalKey, leaseKey, openKey, parseArrayKey } from '../../core/tasks/queue/keys.js';
-import { closeAttempt, serializeLease, unclaimedLease } from '../../core/tasks/queue/leases.js';
-import { parseLease, parseTaskSpec } from '../../core/tasks/queue/parse.js';
-import { update } from '../../core/tasks/queue/store/store-script.js';
-import type { Lease, Run, TaskRecord, TaskSpec } from '../../core/tasks/queue/task.js';
-import { wallMs } from '../../core/time.js';
-import { AwsFailure } from '../explain.js';
-import { inParallel } from '../parallel.js';
-import { tellGates } from './gates.js';
-import { runStoreScript, updateObject } from './run-script.js';
-import type { QueueStore } from './store.js';
-import { finalLease, type State, type TaskView } from './view.js';
+} from '@synkti/core/tasks/queue/arrays/arrays';
+import { isSnakemakeJob } from '@synkti/core/tasks/queue/files/kept-files';
+import { journalKey, leaseKey, openKey, parseArrayKey } from '@synkti/core/tasks/queue/keys';
+import { closeAttempt, serializeLease, unclaimedLease } from '@synkti/core/tasks/queue/leases';
+import { parseLease, parseTaskSpec } from '@synkti/core/tasks/queue/parse';
+import { update } from '@synkti/core/tasks/queue/store/store-script';
+import type { Lease, Run, TaskRecord, TaskSpec } from '@synkti/core/tasks/queue/task';
+import { wallMs } from '@synkti/core/time';
+import { AwsFailure } from '../explain.ts';
+import { inParallel } from '../parallel.ts';
+import { tellGates } from './gates.ts';
+import { runStoreScript, updateObject } from './run-script.ts';
+import type { QueueStore } from './store.ts';
+import { finalLease, type State, type TaskView } from './view.ts';
 
 export type CancelEnd =
   | { readonly type: 'canceled'; readonly wasRunning: boolean; readonly keepsFiles?: true }

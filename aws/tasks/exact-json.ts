@@ -4,8 +4,8 @@
  * built-in functions as strings that start with a random mark. The mark never leaves this file.
  */
 import { randomBytes } from 'node:crypto';
-import { nestingDepth } from '../../core/tasks/queue/fields.js';
-import { isObject, jsonIn } from '../../core/text/json.js';
+import { nestingDepth } from '@synkti/core/tasks/queue/fields';
+import { isObject, jsonIn } from '@synkti/core/text/json';
 
 const MARK = randomBytes(8).toString('hex');
 const MARKED = new RegExp(`"${MARK}([^"]*)"`, 'g');

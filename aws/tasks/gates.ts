@@ -1,15 +1,15 @@
 /** Changes gates (core/tasks/gates/gate.ts) for the client and the reconciler. It throws the errors of the SDK. */
-import { advanceGates, namesIn, readGates, readGatesOf, type StoredGate } from '../../core/tasks/gates/advance.js';
-import { decideGate, type Ending, type Endings, endingsIn, indexEndings } from '../../core/tasks/gates/decide.js';
-import { namesOfLaterRuns, withoutExpiredRuns } from '../../core/tasks/gates/expired.js';
-import { countBlocked, type Gate, MAX_GATE_BYTES, parseGateKey } from '../../core/tasks/gates/gate.js';
-import { BLOCKED } from '../../core/tasks/queue/keys.js';
-import { HOUR_MS } from '../../core/units.js';
-import { AwsFailure } from '../explain.js';
-import { inParallel } from '../parallel.js';
-import type { QueueReader } from './reader.js';
-import { runStoreScript } from './run-script.js';
-import type { QueueStore } from './store.js';
+import { advanceGates, namesIn, readGates, readGatesOf, type StoredGate } from '@synkti/core/tasks/gates/advance';
+import { decideGate, type Ending, type Endings, endingsIn, indexEndings } from '@synkti/core/tasks/gates/decide';
+import { namesOfLaterRuns, withoutExpiredRuns } from '@synkti/core/tasks/gates/expired';
+import { countBlocked, type Gate, MAX_GATE_BYTES, parseGateKey } from '@synkti/core/tasks/gates/gate';
+import { BLOCKED } from '@synkti/core/tasks/queue/keys';
+import { HOUR_MS } from '@synkti/core/units';
+import { AwsFailure } from '../explain.ts';
+import { inParallel } from '../parallel.ts';
+import type { QueueReader } from './reader.ts';
+import { runStoreScript } from './run-script.ts';
+import type { QueueStore } from './store.ts';
 
 /** Each round already tries several times. */
 const ROUNDS = 5;

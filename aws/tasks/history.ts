@@ -1,7 +1,7 @@
 /** Finds the records of archived tasks by their IDs, with the index of core/tasks/queue/store/journal-index.ts. */
 
-import type { StoreEntry } from '../../core/cloud/store-calls.js';
-import { ENDED } from '../../core/tasks/queue/keys.js';
+import type { StoreEntry } from '@synkti/core/cloud/store-calls';
+import { ENDED } from '@synkti/core/tasks/queue/keys';
 import {
   EMPTY_HEAD,
   HEAD_KEY,
@@ -13,11 +13,11 @@ import {
   type Shard,
   shardKey,
   shardsFor,
-} from '../../core/tasks/queue/store/journal-index.js';
-import { inParallel } from '../parallel.js';
-import { indexedRuns, isSettled, listJournals, updateIndex } from './index-update.js';
-import { etagOf, type QueueStore } from './store.js';
-import { readJournal, type TaskView } from './view.js';
+} from '@synkti/core/tasks/queue/store/journal-index';
+import { inParallel } from '../parallel.ts';
+import { indexedRuns, isSettled, listJournals, updateIndex } from './index-update.ts';
+import { etagOf, type QueueStore } from './store.ts';
+import { readJournal, type TaskView } from './view.ts';
 
 export interface HistoryOptions {
   /** True if the caller may write the index. It then does so if it finds the index far behind. */

@@ -1,11 +1,11 @@
 /** Generates task IDs, rejects IDs that are in use, and finds the tasks that a command names. */
 import { randomBytes } from 'node:crypto';
-import { memberId, withoutIndex } from '../../core/tasks/queue/arrays/member-id.js';
-import type { TaskSpec } from '../../core/tasks/queue/task.js';
-import { several } from '../../core/text/format.js';
-import { suggestion } from '../../core/text/nearest.js';
-import { UserError } from '../../core/text/user-error.js';
-import { isFinal, type TaskView } from './view.js';
+import { memberId, withoutIndex } from '@synkti/core/tasks/queue/arrays/member-id';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import { several } from '@synkti/core/text/format';
+import { suggestion } from '@synkti/core/text/nearest';
+import { UserError } from '@synkti/core/text/user-error';
+import { isFinal, type TaskView } from './view.ts';
 
 /** Characters that are easy to distinguish. */
 const LETTERS = '23456789abcdefghjkmnpqrstuvwxyz';

@@ -4,8 +4,8 @@
  * follows when the shards are complete.
  */
 
-import type { StoredObject, StoreEntry, StoreListing } from '../../core/cloud/store-calls.js';
-import { ENDED } from '../../core/tasks/queue/keys.js';
+import type { StoredObject, StoreEntry, StoreListing } from '@synkti/core/cloud/store-calls';
+import { ENDED } from '@synkti/core/tasks/queue/keys';
 import {
   EMPTY_HEAD,
   HEAD_KEY,
@@ -21,12 +21,12 @@ import {
   shardOf,
   writeHead,
   writeShard,
-} from '../../core/tasks/queue/store/journal-index.js';
-import { HOUR_MS, SECOND_MS } from '../../core/units.js';
-import { inParallel } from '../parallel.js';
-import { updateObject } from './run-script.js';
-import type { QueueStore } from './store.js';
-import { isFinal, readJournal, type TaskView } from './view.js';
+} from '@synkti/core/tasks/queue/store/journal-index';
+import { HOUR_MS, SECOND_MS } from '@synkti/core/units';
+import { inParallel } from '../parallel.ts';
+import { updateObject } from './run-script.ts';
+import type { QueueStore } from './store.ts';
+import { isFinal, readJournal, type TaskView } from './view.ts';
 
 export interface IndexOptions {
   /** Reads a journal, for a caller that has most of them already. */

@@ -1,8 +1,8 @@
 /** Says if the results of an array are not what its name suggests: partial, or made by old files. */
-import { countIndexes, hasIndex, type Ranges } from '../../core/tasks/gates/ranges.js';
-import { splitMemberId } from '../../core/tasks/queue/arrays/member-id.js';
-import { countText, several } from '../../core/text/format.js';
-import type { TaskView } from './view.js';
+import { countIndexes, hasIndex, type Ranges } from '@synkti/core/tasks/gates/ranges';
+import { splitMemberId } from '@synkti/core/tasks/queue/arrays/member-id';
+import { countText, several } from '@synkti/core/text/format';
+import type { TaskView } from './view.ts';
 
 const indexOf = ({ id }: Pick<TaskView, 'id'>): number => splitMemberId(id)?.index ?? 0;
 

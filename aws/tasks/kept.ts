@@ -1,9 +1,9 @@
 /** Reads the summary of what a node has kept of an execution: see core/tasks/queue/files/kept-files.ts. */
-import { type KeptFiles, parseKeptFiles } from '../../core/tasks/queue/files/kept-files.js';
-import { keptKey } from '../../core/tasks/queue/keys.js';
-import type { Lease, Run } from '../../core/tasks/queue/task.js';
-import { AwsFailure } from '../explain.js';
-import { etagOf, type QueueStore } from './store.js';
+import { type KeptFiles, parseKeptFiles } from '@synkti/core/tasks/queue/files/kept-files';
+import { keptKey } from '@synkti/core/tasks/queue/keys';
+import type { Lease, Run } from '@synkti/core/tasks/queue/task';
+import { AwsFailure } from '../explain.ts';
+import { etagOf, type QueueStore } from './store.ts';
 
 /** Returns null if the bucket has none. @throws AwsFailure if it is damaged */
 export async function readKeptSummary(store: QueueStore, task: Run, fencingToken: number): Promise<KeptFiles | null> {

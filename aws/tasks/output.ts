@@ -1,9 +1,9 @@
 /** The address of a task's results, and the reason if it has none. */
 
-import { joinUnchanged, type UnchangedFiles } from '../../core/tasks/queue/files/unchanged-files.js';
-import { outputPrefix } from '../../core/tasks/queue/keys.js';
-import type { Lease } from '../../core/tasks/queue/task.js';
-import type { TaskView } from './view.js';
+import { joinUnchanged, type UnchangedFiles } from '@synkti/core/tasks/queue/files/unchanged-files';
+import { outputPrefix } from '@synkti/core/tasks/queue/keys';
+import type { Lease } from '@synkti/core/tasks/queue/task';
+import type { TaskView } from './view.ts';
 
 /** Returns null unless the task is done and its node has uploaded its output folder. Another task can take it as `data`. */
 export const outputUriOf = (bucket: string, lease: Lease | null): string | null =>

@@ -5,7 +5,7 @@
 import type { Readable } from 'node:stream';
 import type { PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
 import { SignatureV4 } from '@smithy/signature-v4';
-import { Sha256 } from '../sha256.js';
+import { Sha256 } from '../sha256.ts';
 
 /** A request without its signature and body. */
 interface Pattern {

@@ -4,11 +4,11 @@
  * journals), so it cannot miss one. Duplicates count once, and a final lease takes precedence.
  */
 
-import type { StoreEntry } from '../../core/cloud/store-calls.js';
-import type { Result } from '../../core/result.js';
-import { type Batch, parseGate, parseGateKey } from '../../core/tasks/gates/gate.js';
-import { expandOpenKey, parseArrayPart } from '../../core/tasks/queue/arrays/arrays.js';
-import { withoutIndex } from '../../core/tasks/queue/arrays/member-id.js';
+import type { StoreEntry } from '@synkti/core/cloud/store-calls';
+import type { Result } from '@synkti/core/result';
+import { type Batch, parseGate, parseGateKey } from '@synkti/core/tasks/gates/gate';
+import { expandOpenKey, parseArrayPart } from '@synkti/core/tasks/queue/arrays/arrays';
+import { withoutIndex } from '@synkti/core/tasks/queue/arrays/member-id';
 import {
   BLOCKED,
   ENDED,
@@ -20,14 +20,14 @@ import {
   type OpenEntry,
   parseArrayKey,
   parseLeaseKey,
-} from '../../core/tasks/queue/keys.js';
-import { parseLease } from '../../core/tasks/queue/parse.js';
-import { type Run, taskKey } from '../../core/tasks/queue/task.js';
-import { inParallel } from '../parallel.js';
-import { explainBatches, findLinks, gatesBehind, gateViews } from './blocked.js';
-import { type HistoryOptions, TaskHistory } from './history.js';
-import { byName } from './ids.js';
-import { etagOf, type QueueStore } from './store.js';
+} from '@synkti/core/tasks/queue/keys';
+import { parseLease } from '@synkti/core/tasks/queue/parse';
+import { type Run, taskKey } from '@synkti/core/tasks/queue/task';
+import { inParallel } from '../parallel.ts';
+import { explainBatches, findLinks, gatesBehind, gateViews } from './blocked.ts';
+import { type HistoryOptions, TaskHistory } from './history.ts';
+import { byName } from './ids.ts';
+import { etagOf, type QueueStore } from './store.ts';
 import {
   memberFields,
   moreRecent,
@@ -36,7 +36,7 @@ import {
   type TaskView,
   withArraysOfRetries,
   withReusedIds,
-} from './view.js';
+} from './view.ts';
 
 export interface Snapshot {
   /** One entry for each run, sorted by ID and run. */

@@ -11,19 +11,19 @@
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as delay } from 'node:timers/promises';
-import { RESERVATIONS, reservationKey } from '../../core/tasks/queue/keys.js';
+import { RESERVATIONS, reservationKey } from '@synkti/core/tasks/queue/keys';
 import {
   compete,
   parseReservation,
   REVOKED,
   type Reservation,
   writeReservation,
-} from '../../core/tasks/queue/store/reservation.js';
-import { HOUR_MS, SECOND_MS } from '../../core/units.js';
-import { AwsFailure } from '../explain.js';
-import { inParallel } from '../parallel.js';
-import { updateObject } from './run-script.js';
-import type { QueueStore } from './store.js';
+} from '@synkti/core/tasks/queue/store/reservation';
+import { HOUR_MS, SECOND_MS } from '@synkti/core/units';
+import { AwsFailure } from '../explain.ts';
+import { inParallel } from '../parallel.ts';
+import { updateObject } from './run-script.ts';
+import type { QueueStore } from './store.ts';
 
 const EXPIRY_MS = 30 * SECOND_MS;
 const RENEW_MS = 5 * SECOND_MS;

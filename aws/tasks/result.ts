@@ -4,15 +4,15 @@
  */
 
 import { stripVTControlCharacters } from 'node:util';
-import { NOTE_IN_LOG } from '../../core/stored/tasks/records.js';
-import { OUTPUT_NOTE } from '../../core/stored/tasks/tails.js';
-import { nestingDepth } from '../../core/tasks/queue/fields.js';
-import { logKey, resultKey } from '../../core/tasks/queue/keys.js';
-import { printedTail } from '../../core/tasks/queue/reports/tail-facts.js';
-import { type Lease, MAX_TAIL } from '../../core/tasks/queue/task.js';
-import { printable } from '../../core/text/printable.js';
-import { ExactJson } from './exact-json.js';
-import type { QueueStore } from './store.js';
+import { NOTE_IN_LOG } from '@synkti/core/stored/tasks/records';
+import { OUTPUT_NOTE } from '@synkti/core/stored/tasks/tails';
+import { nestingDepth } from '@synkti/core/tasks/queue/fields';
+import { logKey, resultKey } from '@synkti/core/tasks/queue/keys';
+import { printedTail } from '@synkti/core/tasks/queue/reports/tail-facts';
+import { type Lease, MAX_TAIL } from '@synkti/core/tasks/queue/task';
+import { printable } from '@synkti/core/text/printable';
+import { ExactJson } from './exact-json.ts';
+import type { QueueStore } from './store.ts';
 
 /** A node uploads the log at about the same time as the record. After this time, the log is lost. */
 const LOG_LATE_MS = 120_000;

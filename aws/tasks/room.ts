@@ -4,11 +4,11 @@
  */
 
 import { DescribeInstanceTypesCommand, type EC2Client, type GpuDeviceInfo } from '@aws-sdk/client-ec2';
-import { knownGpuModel } from '../../core/hardware/gpu-models.js';
-import { requestsMetBy } from '../../core/sizes/fit.js';
-import { assignDevices, idleDevices } from '../../core/sizes/gpus.js';
-import type { Spec, TasksWorkload } from '../../core/spec/spec.js';
-import { taskNeed } from '../../core/tasks/need.js';
+import { knownGpuModel } from '@synkti/core/hardware/gpu-models';
+import { requestsMetBy } from '@synkti/core/sizes/fit';
+import { assignDevices, idleDevices } from '@synkti/core/sizes/gpus';
+import type { Spec, TasksWorkload } from '@synkti/core/spec/spec';
+import { taskNeed } from '@synkti/core/tasks/need';
 import {
   ADD_GPUS,
   type AllowedTypes,
@@ -21,14 +21,14 @@ import {
   namedTypes,
   whyNoLaunch,
   whyNoType,
-} from '../../core/tasks/node-types.js';
-import { whyNoOnDemand } from '../../core/tasks/on-demand-offer.js';
-import type { TaskSpec } from '../../core/tasks/queue/task.js';
-import { violatedRule } from '../../core/tasks/rules.js';
-import { countText, showMiB } from '../../core/text/format.js';
-import { UserError } from '../../core/text/user-error.js';
-import { deniedAction } from '../failure.js';
-import { allOf } from '../pages.js';
+} from '@synkti/core/tasks/node-types';
+import { whyNoOnDemand } from '@synkti/core/tasks/on-demand-offer';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import { violatedRule } from '@synkti/core/tasks/rules';
+import { countText, showMiB } from '@synkti/core/text/format';
+import { UserError } from '@synkti/core/text/user-error';
+import { deniedAction } from '../failure.ts';
+import { allOf } from '../pages.ts';
 
 export interface Room {
   /** Capacity of the largest node in MiB. Null: unknown. */

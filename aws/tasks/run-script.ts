@@ -1,12 +1,12 @@
 /** Runs the scripts of core/tasks/queue/store/store-script.ts for the client and the functions. It throws the errors of the SDK. */
-import type { CloudError } from '../../core/cloud/calls.js';
-import { MAX_CONFLICTS } from '../../core/cloud/script.js';
-import type { StoreCall, StoreOutcome } from '../../core/cloud/store-calls.js';
-import { failure, success } from '../../core/result.js';
-import { type Changer, type StoreScript, update } from '../../core/tasks/queue/store/store-script.js';
-import { AwsFailure } from '../explain.js';
-import { inParallel } from '../parallel.js';
-import type { QueueStore } from './store.js';
+import type { CloudError } from '@synkti/core/cloud/calls';
+import { MAX_CONFLICTS } from '@synkti/core/cloud/script';
+import type { StoreCall, StoreOutcome } from '@synkti/core/cloud/store-calls';
+import { failure, success } from '@synkti/core/result';
+import { type Changer, type StoreScript, update } from '@synkti/core/tasks/queue/store/store-script';
+import { AwsFailure } from '../explain.ts';
+import { inParallel } from '../parallel.ts';
+import type { QueueStore } from './store.ts';
 
 const CONFLICT: CloudError = { kind: 'conflict', code: 'PreconditionFailed', message: 'The object has changed.' };
 

@@ -1,11 +1,11 @@
 /** Decides what Step Functions is told about the end of a task. */
-import { excerptOf } from '../../core/tasks/queue/reports/excerpt.js';
-import { RESULT_TOO_LARGE } from '../../core/tasks/queue/reports/result-file.js';
-import type { Lease } from '../../core/tasks/queue/task.js';
-import { ExactJson } from './exact-json.js';
-import { outputUriOf } from './output.js';
-import { isLogDue, resultIn, resultTextOf } from './result.js';
-import type { QueueStore } from './store.js';
+import { excerptOf } from '@synkti/core/tasks/queue/reports/excerpt';
+import { RESULT_TOO_LARGE } from '@synkti/core/tasks/queue/reports/result-file';
+import type { Lease } from '@synkti/core/tasks/queue/task';
+import { ExactJson } from './exact-json.ts';
+import { outputUriOf } from './output.ts';
+import { isLogDue, resultIn, resultTextOf } from './result.ts';
+import type { QueueStore } from './store.ts';
 
 export type StateAnswer = { readonly output: string } | { readonly error: string; readonly cause: string };
 

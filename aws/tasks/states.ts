@@ -10,9 +10,9 @@
  * and Step Functions accepts one answer for a token.
  */
 import { createHash } from 'node:crypto';
-import { BOUNDS } from '../../core/tasks/queue/fields.js';
-import { leaseKey, OPEN, type OpenEntry, openKey, parseOpenKey } from '../../core/tasks/queue/keys.js';
-import { taskFrom } from '../../core/tasks/queue/submission.js';
+import { BOUNDS } from '@synkti/core/tasks/queue/fields';
+import { leaseKey, OPEN, type OpenEntry, openKey, parseOpenKey } from '@synkti/core/tasks/queue/keys';
+import { taskFrom } from '@synkti/core/tasks/queue/submission';
 import {
   EXECUTION_VARIABLE,
   type Lease,
@@ -21,17 +21,17 @@ import {
   type TaskSpec,
   taskKey,
   type Workdir,
-} from '../../core/tasks/queue/task.js';
-import { UserError } from '../../core/text/user-error.js';
-import { wallMs } from '../../core/time.js';
-import { inParallel } from '../parallel.js';
-import { endEarlierRuns } from './earlier-runs.js';
-import { endTask } from './end.js';
-import { TaskHistory } from './history.js';
-import { wordIn } from './ids.js';
-import { answerFor } from './state-result.js';
-import type { QueueStore } from './store.js';
-import { readJournal, type TaskView } from './view.js';
+} from '@synkti/core/tasks/queue/task';
+import { UserError } from '@synkti/core/text/user-error';
+import { wallMs } from '@synkti/core/time';
+import { inParallel } from '../parallel.ts';
+import { endEarlierRuns } from './earlier-runs.ts';
+import { endTask } from './end.ts';
+import { TaskHistory } from './history.ts';
+import { wordIn } from './ids.ts';
+import { answerFor } from './state-result.ts';
+import type { QueueStore } from './store.ts';
+import { readJournal, type TaskView } from './view.ts';
 
 const TOKENS = 'states/';
 

@@ -11,14 +11,14 @@ import {
   type S3Client,
   type S3ServiceException,
 } from '@aws-sdk/client-s3';
-import type { StoredObject, StoreEntry, StoreListing } from '../../core/cloud/store-calls.js';
-import { SUBMITTED } from '../../core/tasks/queue/keys.js';
-import { type WallMs, wallMs } from '../../core/time.js';
-import { MIB } from '../../core/units.js';
-import { classify, isConflict, isNotFound } from '../errors.js';
-import { AwsFailure } from '../explain.js';
-import { listPage, readBounded } from '../s3.js';
-import { quickCreator } from './quick-create.js';
+import type { StoredObject, StoreEntry, StoreListing } from '@synkti/core/cloud/store-calls';
+import { SUBMITTED } from '@synkti/core/tasks/queue/keys';
+import { type WallMs, wallMs } from '@synkti/core/time';
+import { MIB } from '@synkti/core/units';
+import { classify, isConflict, isNotFound } from '../errors.ts';
+import { AwsFailure } from '../explain.ts';
+import { listPage, readBounded } from '../s3.ts';
+import { quickCreator } from './quick-create.ts';
 
 export interface QueueStore {
   readonly bucket: string;

@@ -1,14 +1,14 @@
 /** A task as users see it, from its objects in the bucket. */
 
-import { reusedKeys } from '../../core/stored/tasks/records.js';
-import type { Blockage } from '../../core/tasks/gates/blockage.js';
-import { parentArrayId } from '../../core/tasks/queue/arrays/arrays.js';
-import { taskValues, type Values } from '../../core/tasks/queue/arrays/each.js';
-import { classifyTask, isFinal } from '../../core/tasks/queue/classify.js';
-import { type OpenEntry, parseArrayKey } from '../../core/tasks/queue/keys.js';
-import { parseRecordLine } from '../../core/tasks/queue/parse.js';
-import type { Idleness } from '../../core/tasks/queue/reports/idleness.js';
-import { type Lease, type TaskRecord, type TaskSpec, taskKey } from '../../core/tasks/queue/task.js';
+import { reusedKeys } from '@synkti/core/stored/tasks/records';
+import type { Blockage } from '@synkti/core/tasks/gates/blockage';
+import { parentArrayId } from '@synkti/core/tasks/queue/arrays/arrays';
+import { taskValues, type Values } from '@synkti/core/tasks/queue/arrays/each';
+import { classifyTask, isFinal } from '@synkti/core/tasks/queue/classify';
+import { type OpenEntry, parseArrayKey } from '@synkti/core/tasks/queue/keys';
+import { parseRecordLine } from '@synkti/core/tasks/queue/parse';
+import type { Idleness } from '@synkti/core/tasks/queue/reports/idleness';
+import { type Lease, type TaskRecord, type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
 
 export const STATES = ['waiting', 'running', 'done', 'failed', 'canceled'] as const;
 export type State = (typeof STATES)[number];
@@ -38,7 +38,7 @@ export interface TaskView {
   readonly overdue: boolean;
   /** This is present while the task waits for others, or for its turn in its array. */
   readonly blocked?: Blockage;
-  /** The warning that a running task may hang. Only tools/client/tasks/reports/idle-tasks.ts reads it from the bucket. */
+  /** The warning that a running task may hang. Only packages/jobs/src/tasks/reports/idle-tasks.ts reads it from the bucket. */
   readonly idle?: Idleness;
   /** This is present if two different tasks have had this ID and run: see {@link withReusedIds}. */
   readonly isIdReused?: true;

@@ -1,10 +1,10 @@
 /** Lists the files of a task's workdir without downloading them. */
-import type { Listing } from '../../core/tasks/continuation/edits.js';
-import { workdirKey } from '../../core/tasks/queue/keys.js';
-import type { Workdir } from '../../core/tasks/queue/task.js';
-import { MIB } from '../../core/units.js';
-import type { Transfer } from '../transfer.js';
-import { zipListing } from '../zip.js';
+import type { Listing } from '@synkti/core/tasks/continuation/edits';
+import { workdirKey } from '@synkti/core/tasks/queue/keys';
+import type { Workdir } from '@synkti/core/tasks/queue/task';
+import { MIB } from '@synkti/core/units';
+import type { Transfer } from '../transfer.ts';
+import { zipListing } from '../zip.ts';
 
 /** The directory at the end of an archive fits into this size, unless the paths are very long. */
 const DIRECTORY_BYTES = 4 * MIB;

@@ -4,13 +4,13 @@
  * because errors are part of its outcome.
  */
 
-import type { InstanceSize } from '../hardware/instance-sizes.js';
-import type { Result } from '../result.js';
-import type { RefusalCause } from '../spec/obstacles.js';
-import type { PoolSpec, RootVolumeSpec } from '../spec/spec.js';
-import type { WallMs } from '../time.js';
-import type { SlotLaunch } from './slot-generation.js';
-import type { NodeTags } from './tags.js';
+import type { InstanceSize } from '../hardware/instance-sizes.ts';
+import type { Result } from '../result.ts';
+import type { RefusalCause } from '../spec/obstacles.ts';
+import type { PoolSpec, RootVolumeSpec } from '../spec/spec.ts';
+import type { WallMs } from '../time.ts';
+import type { SlotLaunch } from './slot-generation.ts';
+import type { NodeTags } from './tags.ts';
 
 /** The calls that both nodes and fallback functions make. Each method declares a call's fields and its result. */
 export interface CloudCalls {

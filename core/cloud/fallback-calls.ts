@@ -3,9 +3,9 @@
  * the SDK.
  */
 
-import type { CandidateType, TypeRequirements } from '../sizes/allowed-types.js';
-import type { WallMs } from '../time.js';
-import type { CallOf, CloudCalls, CloudResult } from './calls.js';
+import type { CandidateType, TypeRequirements } from '../sizes/allowed-types.ts';
+import type { WallMs } from '../time.ts';
+import type { CallOf, CloudCalls, CloudResult } from './calls.ts';
 
 /** Adds the calls that only the fallback functions make. Agents have neither the code nor the permissions for them. */
 export interface FallbackCalls extends CloudCalls {

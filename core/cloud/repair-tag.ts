@@ -1,5 +1,5 @@
-import { countText } from '../text/format.js';
-import { type WallMs, wallMs } from '../time.js';
+import { countText } from '../text/format.ts';
+import { type WallMs, wallMs } from '../time.ts';
 
 /** What a node does about a workload that stays unhealthy (node/health/repair.ts), as `synkti:repair` reports it. */
 export interface Repair {

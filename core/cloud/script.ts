@@ -11,12 +11,12 @@
  * steps, and a script drives it: see fallback/fill.ts.
  */
 
-import { invariant } from '../invariant.js';
-import { failure } from '../result.js';
-import { after, type Context, type MonoMs } from '../time.js';
-import type { CallOf, CloudResult } from './calls.js';
-import type { AnyCall, AnyOutcome, FallbackCalls } from './fallback-calls.js';
-import type { StoreCalls } from './store-calls.js';
+import { invariant } from '../invariant.ts';
+import { failure } from '../result.ts';
+import { after, type Context, type MonoMs } from '../time.ts';
+import type { CallOf, CloudResult } from './calls.ts';
+import type { AnyCall, AnyOutcome, FallbackCalls } from './fallback-calls.ts';
+import type { StoreCalls } from './store-calls.ts';
 
 /** Waits, or only reads the clock. Its outcome is always a success with the host's `Context`. */
 export type ClockCall = { readonly op: 'wait'; readonly untilMs: MonoMs } | { readonly op: 'now' };

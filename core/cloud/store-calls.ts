@@ -1,7 +1,7 @@
 /** The calls with which workers, scripts, and the client reach the task queue. */
 
-import type { WallMs } from '../time.js';
-import type { CallOf, CloudResult } from './calls.js';
+import type { WallMs } from '../time.ts';
+import type { CallOf, CloudResult } from './calls.ts';
 
 /** Requests to the bucket. They never throw, and a lost response becomes an error of kind `unknown`. */
 export interface StoreCalls {

@@ -3,14 +3,14 @@
  * command line, and peers that gossip does not reach.
  */
 
-import { contextFromTag } from '../engine/context.js';
-import { parseAnswers } from '../relay/recent.js';
-import { ON_DEMAND_WISHES, type OnDemandWish } from '../spec/on-demand.js';
-import { type MeasuredLoad, SCALING_METRICS } from '../spec/spec.js';
-import type { WallMs } from '../time.js';
-import { SECOND_MS } from '../units.js';
-import { repairFromTag } from './repair-tag.js';
-import type { SlotLaunch } from './slot-generation.js';
+import { contextFromTag } from '../engine/context.ts';
+import { parseAnswers } from '../relay/recent.ts';
+import { ON_DEMAND_WISHES, type OnDemandWish } from '../spec/on-demand.ts';
+import { type MeasuredLoad, SCALING_METRICS } from '../spec/spec.ts';
+import type { WallMs } from '../time.ts';
+import { SECOND_MS } from '../units.ts';
+import { repairFromTag } from './repair-tag.ts';
+import type { SlotLaunch } from './slot-generation.ts';
 
 type Tags = Readonly<Record<string, string | undefined>>;
 

@@ -1,7 +1,7 @@
-import { HOUR_MS } from '../units.js';
-import { HazardEstimate, SPOT_STAYS, SPOT_STAYS_AWAY } from './hazard.js';
-import { Plan, type PlanProblem } from './plan.js';
-import { type DeadlinePolicy, type DeadlineView, IDLE, mustRunOnDemand, ON_DEMAND, type Placement } from './policy.js';
+import { HOUR_MS } from '../units.ts';
+import { HazardEstimate, SPOT_STAYS, SPOT_STAYS_AWAY } from './hazard.ts';
+import { Plan, type PlanProblem } from './plan.ts';
+import { type DeadlinePolicy, type DeadlineView, IDLE, mustRunOnDemand, ON_DEMAND, type Placement } from './policy.ts';
 
 /**
  * Synkti's own policy. It learns how often spot capacity is lost and regained, by age, and applies the optimal

@@ -1,4 +1,4 @@
-import { endsWithin, type HazardShape } from './hazard.js';
+import { endsWithin, type HazardShape } from './hazard.ts';
 
 /**
  * Computes the lowest expected cost of a job with a deadline when spot capacity is lost and regained with known

@@ -1,4 +1,4 @@
-import { type DeadlinePolicy, type DeadlineView, IDLE, mustRunOnDemand, ON_DEMAND, someSpot } from './policy.js';
+import { type DeadlinePolicy, type DeadlineView, IDLE, mustRunOnDemand, ON_DEMAND, someSpot } from './policy.ts';
 
 /** The policies in sections 3.4, 5.1, and 5.2 of "Can't Be Late" (NSDI 2024). */
 

@@ -23,9 +23,9 @@
  * {@link stepDrain} and gets back the actions that should be in progress, so a lost or repeated event does no harm.
  */
 
-import { invariant, mustExist } from '../invariant.js';
-import type { PolicySpec } from '../spec/spec.js';
-import { after, type Context, earliest, type MonoMs, NEVER, type WallMs } from '../time.js';
+import { invariant, mustExist } from '../invariant.ts';
+import type { PolicySpec } from '../spec/spec.ts';
+import { after, type Context, earliest, type MonoMs, NEVER, type WallMs } from '../time.ts';
 import {
   type DrainPlan,
   FINAL_LOG_MS,
@@ -34,8 +34,8 @@ import {
   planWithoutDeadline,
   shiftPlan,
   signalAfterMs,
-} from './plan.js';
-import { beginStep, type DrainStep, type DrainSteps, endStep, type StepOutcome, startDrainSteps } from './steps.js';
+} from './plan.ts';
+import { beginStep, type DrainStep, type DrainSteps, endStep, type StepOutcome, startDrainSteps } from './steps.ts';
 
 export interface Drain {
   /** The start, end, and outcome of each step. This becomes the incident report. */

@@ -1,5 +1,5 @@
 /** Divides the time of a drain among its steps, which drain.ts explains. */
-import type { PolicySpec } from '../spec/spec.js';
+import type { PolicySpec } from '../spec/spec.ts';
 
 /** The time budget of a drain. The points in time are in ms after the drain's start. */
 export interface DrainPlan {

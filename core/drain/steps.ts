@@ -3,10 +3,10 @@
  * in its incident report, so the field names here are a stored format.
  */
 
-import type { SlotLaunch } from '../cloud/slot-generation.js';
-import type { DrainCause } from '../interruption/causes.js';
-import { NOTICE_MS } from '../interruption/signals.js';
-import type { WallMs } from '../time.js';
+import type { SlotLaunch } from '../cloud/slot-generation.ts';
+import type { DrainCause } from '../interruption/causes.ts';
+import { NOTICE_MS } from '../interruption/signals.ts';
+import type { WallMs } from '../time.ts';
 
 /** The steps of a drain, in order. drain.ts explains each of them. */
 export const DRAIN_STEPS = [

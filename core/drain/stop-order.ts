@@ -9,8 +9,8 @@
  * Whatever the option says, a workload behind a load balancer also waits for the requests to end.
  */
 
-import { after, type MonoMs, NEVER } from '../time.js';
-import type { Drain } from './drain.js';
+import { after, type MonoMs, NEVER } from '../time.ts';
+import type { Drain } from './drain.ts';
 
 export interface StoppingWorkload {
   readonly stopWhen?: 'drain-starts' | 'replacement-is-ready' | undefined;

@@ -1,6 +1,6 @@
 /** The use of vLLM's prefix cache, from its own counters. */
 
-import { sumOf } from '../sum.js';
+import { sumOf } from '../sum.ts';
 
 export interface CacheUse {
   readonly promptTokens: number;

@@ -11,7 +11,7 @@
  * engine queues it after the current step, and that changes the metrics. This is why a long queue is no hang, as it
  * would be for a check that waits for a token.
  */
-import { MINUTE_MS, SECOND_MS } from '../units.js';
+import { MINUTE_MS, SECOND_MS } from '../units.ts';
 
 /** What the metrics say about the engine. */
 export interface EngineSample {

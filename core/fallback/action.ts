@@ -3,12 +3,12 @@
  * actions, and carry-out.ts executes them.
  */
 
-import type { NodeView } from '../cloud/calls.js';
-import type { Orphan } from '../cloud/fallback-calls.js';
-import type { SlotLaunch } from '../cloud/slot-generation.js';
-import type { ReplacementReason } from '../slots/replacement-reasons.js';
-import type { Spec } from '../spec/spec.js';
-import type { WallMs } from '../time.js';
+import type { NodeView } from '../cloud/calls.ts';
+import type { Orphan } from '../cloud/fallback-calls.ts';
+import type { SlotLaunch } from '../cloud/slot-generation.ts';
+import type { ReplacementReason } from '../slots/replacement-reasons.ts';
+import type { Spec } from '../spec/spec.ts';
+import type { WallMs } from '../time.ts';
 
 /** Every action is idempotent, because an agent or another function may do the same thing at the same time. */
 export type FallbackAction =

@@ -1,20 +1,20 @@
 /** Finds the nodes that each kind of voluntary replacement wants to replace. voluntary.ts decides whether it may. */
 
-import type { NodeView } from '../cloud/calls.js';
-import { differsOnlyInImage, isMachineCurrent } from '../release/drift.js';
-import { type ReleaseRecord, releaseState } from '../release/record.js';
-import { leavesFirst } from '../release/rollout.js';
-import { hasOnlyFailedVersion, provenSpec } from '../release/versions.js';
-import { isLargerThanAsked } from '../sizes/node-sizes.js';
-import { findFailedZones } from '../slots/pool-facts.js';
-import { balancesZones, zonesOf } from '../slots/pools.js';
-import { type ShareUse, shareUse } from '../slots/zone-share.js';
-import { DISTRUST_MS } from '../spec/obstacles.js';
-import { baseSlots, isOnDemandSlot } from '../spec/on-demand.js';
-import { isTemplateCurrent, revisionWith, workloadsDigest } from '../spec/revision.js';
-import { runsOnlyTasks, type Spec } from '../spec/spec.js';
-import { MINUTE_MS } from '../units.js';
-import type { ClusterState } from './action.js';
+import type { NodeView } from '../cloud/calls.ts';
+import { differsOnlyInImage, isMachineCurrent } from '../release/drift.ts';
+import { type ReleaseRecord, releaseState } from '../release/record.ts';
+import { leavesFirst } from '../release/rollout.ts';
+import { hasOnlyFailedVersion, provenSpec } from '../release/versions.ts';
+import { isLargerThanAsked } from '../sizes/node-sizes.ts';
+import { findFailedZones } from '../slots/pool-facts.ts';
+import { balancesZones, zonesOf } from '../slots/pools.ts';
+import { type ShareUse, shareUse } from '../slots/zone-share.ts';
+import { DISTRUST_MS } from '../spec/obstacles.ts';
+import { baseSlots, isOnDemandSlot } from '../spec/on-demand.ts';
+import { isTemplateCurrent, revisionWith, workloadsDigest } from '../spec/revision.ts';
+import { runsOnlyTasks, type Spec } from '../spec/spec.ts';
+import { MINUTE_MS } from '../units.ts';
+import type { ClusterState } from './action.ts';
 
 /** The cluster, and its release record. That is null if there is none, and absent if it could not be read. */
 export interface ZoneFacts extends ClusterState {

@@ -9,18 +9,18 @@
  *     6. Verify the calls from step 2 whose response did not prove that they took effect.
  */
 
-import type { CallOf, CloudCalls, CloudError, NodeView } from '../cloud/calls.js';
-import type { AnyCall, AnyOutcome, FallbackCalls } from '../cloud/fallback-calls.js';
-import { call, callAll, now, pause, type Script } from '../cloud/script.js';
-import { findNodes, hasServed } from '../slots/nodes.js';
-import { refusalOf } from '../slots/refusal.js';
-import type { Spec } from '../spec/spec.js';
-import type { MonoMs } from '../time.js';
-import { MINUTE_MS, SECOND_MS } from '../units.js';
-import type { ActionOfType, FallbackAction } from './action.js';
-import { targetGroups } from './cluster-snapshot.js';
-import { type FillAction, type FillOptions, type FillResult, fillSlots } from './fill.js';
-import { canShiftTraffic, releaseDueMs } from './hold.js';
+import type { CallOf, CloudCalls, CloudError, NodeView } from '../cloud/calls.ts';
+import type { AnyCall, AnyOutcome, FallbackCalls } from '../cloud/fallback-calls.ts';
+import { call, callAll, now, pause, type Script } from '../cloud/script.ts';
+import { findNodes, hasServed } from '../slots/nodes.ts';
+import { refusalOf } from '../slots/refusal.ts';
+import type { Spec } from '../spec/spec.ts';
+import type { MonoMs } from '../time.ts';
+import { MINUTE_MS, SECOND_MS } from '../units.ts';
+import type { ActionOfType, FallbackAction } from './action.ts';
+import { targetGroups } from './cluster-snapshot.ts';
+import { type FillAction, type FillOptions, type FillResult, fillSlots } from './fill.ts';
+import { canShiftTraffic, releaseDueMs } from './hold.ts';
 
 export interface ActionOptions extends FillOptions {
   /** The SSM document that starts a drain, or null if this function cannot request drains. */

@@ -7,24 +7,24 @@
  * deployments are in release/deployment-events.ts.
  */
 
-import type { NodeView } from '../cloud/calls.js';
-import type { ClusterEvent, SpotPrice } from '../cloud/fallback-calls.js';
-import { repairText } from '../cloud/repair-tag.js';
-import { STOPPED_UPDATE } from '../cloud/tags.js';
-import { CAUSES, type DrainCause } from '../interruption/causes.js';
-import { bySlot, isLiveNode, launchLoop, partitionedNodes } from '../slots/nodes.js';
-import { REPLACEMENT_REASONS, type ReplacementReason } from '../slots/replacement-reasons.js';
-import { type Spec, slotsOf } from '../spec/spec.js';
-import type { UnsavedReport } from '../tasks/queue/checkpoints/unsaved.js';
-import { failureCause } from '../tasks/queue/reports/failure-cause.js';
-import { type IdleExecution, idleText } from '../tasks/queue/reports/idleness.js';
-import { type TaskRecord, taskKey } from '../tasks/queue/task.js';
-import { timeText } from '../text/format.js';
-import type { WallMs } from '../time.js';
-import { type FailedCall, isRefusedTermination } from './carry-out.js';
-import type { RefusedRollback } from './delayed-rollback.js';
-import type { FillResult } from './fill.js';
-import type { TerminationMetrics } from './termination-metrics.js';
+import type { NodeView } from '../cloud/calls.ts';
+import type { ClusterEvent, SpotPrice } from '../cloud/fallback-calls.ts';
+import { repairText } from '../cloud/repair-tag.ts';
+import { STOPPED_UPDATE } from '../cloud/tags.ts';
+import { CAUSES, type DrainCause } from '../interruption/causes.ts';
+import { bySlot, isLiveNode, launchLoop, partitionedNodes } from '../slots/nodes.ts';
+import { REPLACEMENT_REASONS, type ReplacementReason } from '../slots/replacement-reasons.ts';
+import { type Spec, slotsOf } from '../spec/spec.ts';
+import type { UnsavedReport } from '../tasks/queue/checkpoints/unsaved.ts';
+import { failureCause } from '../tasks/queue/reports/failure-cause.ts';
+import { type IdleExecution, idleText } from '../tasks/queue/reports/idleness.ts';
+import { type TaskRecord, taskKey } from '../tasks/queue/task.ts';
+import { timeText } from '../text/format.ts';
+import type { WallMs } from '../time.ts';
+import { type FailedCall, isRefusedTermination } from './carry-out.ts';
+import type { RefusedRollback } from './delayed-rollback.ts';
+import type { FillResult } from './fill.ts';
+import type { TerminationMetrics } from './termination-metrics.ts';
 
 export const EVENTS = [
   'NodeInterrupted',

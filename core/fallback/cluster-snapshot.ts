@@ -2,17 +2,17 @@
  * Reads the state of a cluster from AWS: its spec, its size, its nodes, and its load balancer targets. The functions
  * cache none of this between invocations.
  */
-import type { CloudError, CloudResult, NodeView } from '../cloud/calls.js';
-import type { RegisteredTarget } from '../cloud/fallback-calls.js';
-import { call, callAll, type Script } from '../cloud/script.js';
-import { type Failure, failure, success } from '../result.js';
-import { parseSize, type SizeRecord, sizedSpec } from '../scaling/size.js';
-import { findNodes, isHolder } from '../slots/nodes.js';
-import { parseSpec } from '../spec/parse.js';
-import { countedSpec, type Spec, slotsOf } from '../spec/spec.js';
-import { type WallMs, wallMs } from '../time.js';
-import type { ClusterSnapshot } from './action.js';
-import { type RetryOptions, withRetries } from './retry.js';
+import type { CloudError, CloudResult, NodeView } from '../cloud/calls.ts';
+import type { RegisteredTarget } from '../cloud/fallback-calls.ts';
+import { call, callAll, type Script } from '../cloud/script.ts';
+import { type Failure, failure, success } from '../result.ts';
+import { parseSize, type SizeRecord, sizedSpec } from '../scaling/size.ts';
+import { findNodes, isHolder } from '../slots/nodes.ts';
+import { parseSpec } from '../spec/parse.ts';
+import { countedSpec, type Spec, slotsOf } from '../spec/spec.ts';
+import { type WallMs, wallMs } from '../time.ts';
+import type { ClusterSnapshot } from './action.ts';
+import { type RetryOptions, withRetries } from './retry.ts';
 
 /** Tells a function where to find its cluster. */
 export interface ClusterLocation {

@@ -8,14 +8,14 @@
  *
  * @see https://docs.aws.amazon.com/AWSEC2/latest/APIReference/API_GetConsoleOutput.html
  */
-import { isDenied, type NodeView } from '../cloud/calls.js';
-import { callAll, now, pause, type Script } from '../cloud/script.js';
-import { NODE_TIMINGS } from '../node/timings.js';
-import { isLiveNode } from '../slots/nodes.js';
-import type { Spec } from '../spec/spec.js';
-import { bootReportIn, withoutBootCommand } from '../text/boot-report.js';
-import { printable } from '../text/printable.js';
-import { after, earliest, type MonoMs } from '../time.js';
+import { isDenied, type NodeView } from '../cloud/calls.ts';
+import { callAll, now, pause, type Script } from '../cloud/script.ts';
+import { NODE_TIMINGS } from '../node/timings.ts';
+import { isLiveNode } from '../slots/nodes.ts';
+import type { Spec } from '../spec/spec.ts';
+import { bootReportIn, withoutBootCommand } from '../text/boot-report.ts';
+import { printable } from '../text/printable.ts';
+import { after, earliest, type MonoMs } from '../time.ts';
 
 /** Most nodes fail for the same reason. */
 const MAX_CONSOLES = 3;

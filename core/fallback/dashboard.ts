@@ -3,18 +3,18 @@
  * The reconciler also runs after submissions, and in some clusters every minute. So an object in the bucket remembers
  * the last sample, which bounds the cost. That object also asks the nodes for their figures: see utilization.ts.
  */
-import { call, now, type Script } from '../cloud/script.js';
-import { FORMAT } from '../formats.js';
-import type { MetricValues } from '../metrics.js';
-import { NODE_TIMINGS } from '../node/timings.js';
-import { isOutdatedNode, versionName, workloadsOfNode } from '../release/node-versions.js';
-import type { ReleaseRecord } from '../release/record.js';
-import { isLiveNode } from '../slots/nodes.js';
-import { countText } from '../text/format.js';
-import { DAY_MS, SECOND_MS } from '../units.js';
-import { DASHBOARD_KEY, freshObjectIn, reportIn, UTILIZATION_KEY } from '../utilization.js';
-import type { ClusterSnapshot } from './action.js';
-import { readQueueFigures } from './queue-figures.js';
+import { call, now, type Script } from '../cloud/script.ts';
+import { FORMAT } from '../formats.ts';
+import type { MetricValues } from '../metrics.ts';
+import { NODE_TIMINGS } from '../node/timings.ts';
+import { isOutdatedNode, versionName, workloadsOfNode } from '../release/node-versions.ts';
+import type { ReleaseRecord } from '../release/record.ts';
+import { isLiveNode } from '../slots/nodes.ts';
+import { countText } from '../text/format.ts';
+import { DAY_MS, SECOND_MS } from '../units.ts';
+import { DASHBOARD_KEY, freshObjectIn, reportIn, UTILIZATION_KEY } from '../utilization.ts';
+import type { ClusterSnapshot } from './action.ts';
+import { readQueueFigures } from './queue-figures.ts';
 
 /** The shortest time between two samples, in polls of the spec. On AWS, that is four minutes. */
 const SAMPLE_POLLS = 4;

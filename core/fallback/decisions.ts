@@ -12,11 +12,11 @@
  * the incident report if the node did not.
  */
 
-import type { NodeView } from '../cloud/calls.js';
-import { startDrainSteps } from '../drain/steps.js';
-import { SIGNALS, type Signal } from '../interruption/signals.js';
-import { mustExist } from '../invariant.js';
-import { slotsAwaitingProbes } from '../slots/failed-attempts.js';
+import type { NodeView } from '../cloud/calls.ts';
+import { startDrainSteps } from '../drain/steps.ts';
+import { SIGNALS, type Signal } from '../interruption/signals.ts';
+import { mustExist } from '../invariant.ts';
+import { slotsAwaitingProbes } from '../slots/failed-attempts.ts';
 import {
   bootPauseMs,
   findReplacement,
@@ -25,20 +25,20 @@ import {
   isLeaving,
   isLiveNode,
   nextSlotLaunch,
-} from '../slots/nodes.js';
-import { rebalancePauseMs } from '../slots/rebalance-pause.js';
-import type { ReplacementReason } from '../slots/replacement-reasons.js';
-import { guarantorOf } from '../slots/zone-share.js';
-import { isPaused, slotsOf } from '../spec/spec.js';
-import { type WallMs, wallMs } from '../time.js';
+} from '../slots/nodes.ts';
+import { rebalancePauseMs } from '../slots/rebalance-pause.ts';
+import type { ReplacementReason } from '../slots/replacement-reasons.ts';
+import { guarantorOf } from '../slots/zone-share.ts';
+import { isPaused, slotsOf } from '../spec/spec.ts';
+import { type WallMs, wallMs } from '../time.ts';
 import {
   type ActionOfType,
   type ClusterState,
   type FallbackAction,
   type FallbackDecision,
   notNeeded,
-} from './action.js';
-import { holdAfter, watchHold } from './hold.js';
+} from './action.ts';
+import { holdAfter, watchHold } from './hold.ts';
 
 /**
  * Decides what to do about an interruption notice, a rebalance recommendation, or scheduled maintenance.

@@ -2,15 +2,15 @@
  * Finds a rollback for which EC2 refuses to launch nodes. Its agents keep trying and so report no stopped update, but
  * the nodes that remain have the rejected version. A rollback whose new nodes fail does report that in a tag.
  */
-import type { NodeView } from '../cloud/calls.js';
-import { callAll, type Script } from '../cloud/script.js';
-import { isOutdatedNode, revisionOfNode } from '../release/node-versions.js';
-import type { ReleaseRecord } from '../release/record.js';
-import { isRejectedRevision, isRestored } from '../release/rollout.js';
-import { generationOf, isHolder, newerHolder } from '../slots/nodes.js';
-import { isAbandoned, refusalFor } from '../slots/refusal.js';
-import type { WallMs } from '../time.js';
-import type { ClusterSnapshot } from './action.js';
+import type { NodeView } from '../cloud/calls.ts';
+import { callAll, type Script } from '../cloud/script.ts';
+import { isOutdatedNode, revisionOfNode } from '../release/node-versions.ts';
+import type { ReleaseRecord } from '../release/record.ts';
+import { isRejectedRevision, isRestored } from '../release/rollout.ts';
+import { generationOf, isHolder, newerHolder } from '../slots/nodes.ts';
+import { isAbandoned, refusalFor } from '../slots/refusal.ts';
+import type { WallMs } from '../time.ts';
+import type { ClusterSnapshot } from './action.ts';
 
 /** A rollback starts with the lowest slots, and halves its batch after a refusal. So these many records show one. */
 const MAX_READS = 20;

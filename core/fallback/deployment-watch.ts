@@ -6,16 +6,16 @@
  * The state is stored only after its events are out. If a function fails or overwrites a newer state, the next look
  * finds the same events again, and their markers (publish.ts) keep them from being repeated.
  */
-import type { CloudError } from '../cloud/calls.js';
-import type { ClusterEvent } from '../cloud/fallback-calls.js';
-import { call, now, type Script } from '../cloud/script.js';
-import { FORMAT } from '../formats.js';
-import { followDeployment, type StackReport, type WatchedDeployment } from '../release/deployment-events.js';
-import type { ReleaseRecord } from '../release/record.js';
-import { isObject, jsonIn } from '../text/json.js';
-import { DAY_MS } from '../units.js';
-import type { ClusterSnapshot } from './action.js';
-import { publishEvents } from './publish.js';
+import type { CloudError } from '../cloud/calls.ts';
+import type { ClusterEvent } from '../cloud/fallback-calls.ts';
+import { call, now, type Script } from '../cloud/script.ts';
+import { FORMAT } from '../formats.ts';
+import { followDeployment, type StackReport, type WatchedDeployment } from '../release/deployment-events.ts';
+import type { ReleaseRecord } from '../release/record.ts';
+import { isObject, jsonIn } from '../text/json.ts';
+import { DAY_MS } from '../units.ts';
+import type { ClusterSnapshot } from './action.ts';
+import { publishEvents } from './publish.ts';
 
 /** Only the functions may write in this folder. */
 const KEY = 'events/deployment';

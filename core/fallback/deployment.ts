@@ -3,18 +3,18 @@
  * terminate its last ones, and empty its bucket. lambda/lifecycle.ts runs them, and stack.ts turns their results into
  * responses for CloudFormation.
  */
-import type { CloudError, NodeView } from '../cloud/calls.js';
-import { call, callAll, now, pause, type Script } from '../cloud/script.js';
-import { NODE_TIMINGS } from '../node/timings.js';
-import { bySlot, findNodes, isHolder, isLiveNode, nextSlotLaunch } from '../slots/nodes.js';
-import { type Spec, slotsOf, ssmJson } from '../spec/spec.js';
-import { isObject, jsonIn } from '../text/json.js';
-import { after, type MonoMs, type WallMs } from '../time.js';
-import { SECOND_MS } from '../units.js';
-import type { ClusterSnapshot } from './action.js';
-import type { ClusterLocation } from './cluster-snapshot.js';
-import { quoteConsole } from './consoles.js';
-import { type FillAction, type FillOptions, type FillResult, fillSlots } from './fill.js';
+import type { CloudError, NodeView } from '../cloud/calls.ts';
+import { call, callAll, now, pause, type Script } from '../cloud/script.ts';
+import { NODE_TIMINGS } from '../node/timings.ts';
+import { bySlot, findNodes, isHolder, isLiveNode, nextSlotLaunch } from '../slots/nodes.ts';
+import { type Spec, slotsOf, ssmJson } from '../spec/spec.ts';
+import { isObject, jsonIn } from '../text/json.ts';
+import { after, type MonoMs, type WallMs } from '../time.ts';
+import { SECOND_MS } from '../units.ts';
+import type { ClusterSnapshot } from './action.ts';
+import type { ClusterLocation } from './cluster-snapshot.ts';
+import { quoteConsole } from './consoles.ts';
+import { type FillAction, type FillOptions, type FillResult, fillSlots } from './fill.ts';
 
 /** Launches a node for every empty slot. Stack updates do this too, because the cluster may have no running agent. */
 export function* fillEmptySlots(

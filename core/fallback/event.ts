@@ -3,10 +3,10 @@
  * is either `invalid`, which the caller logs as an error, or `irrelevant`, which it ignores. For the events that Synkti
  * itself publishes, see cluster-events.ts.
  */
-import { instanceOf, SIGNAL_NAMES, SIGNALS, type Signal, type UnusableEvent } from '../interruption/signals.js';
-import { show } from '../text/format.js';
-import { isObject, type JsonObject, jsonIn } from '../text/json.js';
-import { type WallMs, wallMs } from '../time.js';
+import { instanceOf, SIGNAL_NAMES, SIGNALS, type Signal, type UnusableEvent } from '../interruption/signals.ts';
+import { show } from '../text/format.ts';
+import { isObject, type JsonObject, jsonIn } from '../text/json.ts';
+import { type WallMs, wallMs } from '../time.ts';
 
 export interface InstanceEvent {
   /** `ended` covers the states shutting-down, terminated, stopping, and stopped. */

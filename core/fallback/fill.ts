@@ -5,24 +5,24 @@
  * Unlike an agent, a function does not wait for the node to join. It stops after one check that the instance has not
  * ended. If time runs out first, the next caller continues from the slot record in S3.
  */
-import { type CloudCall, type CloudError, type NodeView, tagOutcome } from '../cloud/calls.js';
-import { callAll, now, type Script, waitUntil } from '../cloud/script.js';
-import type { SlotLaunch } from '../cloud/slot-generation.js';
-import { invariant, mustExist } from '../invariant.js';
-import { sizedSpec } from '../scaling/size.js';
-import { attemptCapacityType, type LaunchedBy, launchRecordCall } from '../slots/launch.js';
-import { planAttempt } from '../slots/plan.js';
-import { findFailedZones, placedNodes } from '../slots/pool-facts.js';
-import type { PoolFacts } from '../slots/pools.js';
-import { dueCall, handleResponse, markSent, withRefusalTime } from '../slots/provisioning.js';
-import { type HoldCause, type Provisioning, startProvisioning } from '../slots/provisioning-state.js';
-import { finalRefusal } from '../slots/refusal.js';
-import { type Spec, slotsOf } from '../spec/spec.js';
-import { type Context, type MonoMs, NEVER } from '../time.js';
-import type { ActionOfType } from './action.js';
-import { readSize } from './cluster-snapshot.js';
-import type { RetryOptions } from './retry.js';
-import { type LaunchSpecs, readLaunchSpecs } from './versions.js';
+import { type CloudCall, type CloudError, type NodeView, tagOutcome } from '../cloud/calls.ts';
+import { callAll, now, type Script, waitUntil } from '../cloud/script.ts';
+import type { SlotLaunch } from '../cloud/slot-generation.ts';
+import { invariant, mustExist } from '../invariant.ts';
+import { sizedSpec } from '../scaling/size.ts';
+import { attemptCapacityType, type LaunchedBy, launchRecordCall } from '../slots/launch.ts';
+import { planAttempt } from '../slots/plan.ts';
+import { findFailedZones, placedNodes } from '../slots/pool-facts.ts';
+import type { PoolFacts } from '../slots/pools.ts';
+import { dueCall, handleResponse, markSent, withRefusalTime } from '../slots/provisioning.ts';
+import { type HoldCause, type Provisioning, startProvisioning } from '../slots/provisioning-state.ts';
+import { finalRefusal } from '../slots/refusal.ts';
+import { type Spec, slotsOf } from '../spec/spec.ts';
+import { type Context, type MonoMs, NEVER } from '../time.ts';
+import type { ActionOfType } from './action.ts';
+import { readSize } from './cluster-snapshot.ts';
+import type { RetryOptions } from './retry.ts';
+import { type LaunchSpecs, readLaunchSpecs } from './versions.ts';
 
 /** The reconciler's limit on simultaneous launches. Its next round or run fills the remaining slots. */
 export const MAX_FILLS = 50;

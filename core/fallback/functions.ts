@@ -4,21 +4,21 @@
  * its handler in lambda/ logs that and publishes the events.
  */
 
-import type { NodeView } from '../cloud/calls.js';
-import type { ClusterEvent } from '../cloud/fallback-calls.js';
-import { call, now, type Script } from '../cloud/script.js';
-import type { DrainCause } from '../interruption/causes.js';
-import type { Signal } from '../interruption/signals.js';
-import type { ReleaseRecord } from '../release/record.js';
-import { launchRecordKey } from '../slots/launch.js';
-import { generationOf, inSlot, isHolder, isLiveNode, newerHolder, nextSlotLaunch } from '../slots/nodes.js';
-import { type ReplacementReason, replacementReasonIn } from '../slots/replacement-reasons.js';
-import { slotsOf } from '../spec/spec.js';
-import { isObject, jsonIn } from '../text/json.js';
-import { after, type WallMs } from '../time.js';
-import { MINUTE_MS, SECOND_MS } from '../units.js';
-import { type ClusterSnapshot, type FallbackDecision, notNeeded } from './action.js';
-import { type ActionOptions, type ActionResults, carryOut } from './carry-out.js';
+import type { NodeView } from '../cloud/calls.ts';
+import type { ClusterEvent } from '../cloud/fallback-calls.ts';
+import { call, now, type Script } from '../cloud/script.ts';
+import type { DrainCause } from '../interruption/causes.ts';
+import type { Signal } from '../interruption/signals.ts';
+import type { ReleaseRecord } from '../release/record.ts';
+import { launchRecordKey } from '../slots/launch.ts';
+import { generationOf, inSlot, isHolder, isLiveNode, newerHolder, nextSlotLaunch } from '../slots/nodes.ts';
+import { type ReplacementReason, replacementReasonIn } from '../slots/replacement-reasons.ts';
+import { slotsOf } from '../spec/spec.ts';
+import { isObject, jsonIn } from '../text/json.ts';
+import { after, type WallMs } from '../time.ts';
+import { MINUTE_MS, SECOND_MS } from '../units.ts';
+import { type ClusterSnapshot, type FallbackDecision, notNeeded } from './action.ts';
+import { type ActionOptions, type ActionResults, carryOut } from './carry-out.ts';
 import {
   emptySlots,
   nodeInterrupted,
@@ -27,18 +27,18 @@ import {
   operatorActions,
   rollbackDelayed,
   workloadRestarts,
-} from './cluster-events.js';
-import { readTargets } from './cluster-snapshot.js';
-import { evaluateInterruption, evaluateTermination } from './decisions.js';
-import { findRefusedRollbacks } from './delayed-rollback.js';
-import type { FillAction } from './fill.js';
-import { withUrgentSlots } from './first-slots.js';
-import { hasBucketRecovered } from './paused-slots.js';
-import { orphanActions, planReconciliation, type ReconciliationPlan } from './reconcile.js';
-import { refillRefused } from './refill.js';
-import { isUnattended } from './start.js';
-import { parseTerminationMetrics, spotCost, type TerminationMetrics } from './termination-metrics.js';
-import { readReleaseRecord } from './versions.js';
+} from './cluster-events.ts';
+import { readTargets } from './cluster-snapshot.ts';
+import { evaluateInterruption, evaluateTermination } from './decisions.ts';
+import { findRefusedRollbacks } from './delayed-rollback.ts';
+import type { FillAction } from './fill.ts';
+import { withUrgentSlots } from './first-slots.ts';
+import { hasBucketRecovered } from './paused-slots.ts';
+import { orphanActions, planReconciliation, type ReconciliationPlan } from './reconcile.ts';
+import { refillRefused } from './refill.ts';
+import { isUnattended } from './start.ts';
+import { parseTerminationMetrics, spotCost, type TerminationMetrics } from './termination-metrics.ts';
+import { readReleaseRecord } from './versions.ts';
 
 export interface FallbackResult {
   readonly decision: FallbackDecision;

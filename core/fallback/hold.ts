@@ -2,14 +2,14 @@
  * An interrupted node stays in the load balancer while its replacement boots: see node/drain/hand-over.ts. Its agent can hang
  * or die meanwhile, so the `interruption` function looks again once a working agent has certainly deregistered the node.
  */
-import type { NodeView } from '../cloud/calls.js';
-import { heldUntil, planDrain } from '../drain/plan.js';
-import { longestStopMs } from '../drain/stop-order.js';
-import { NOTICE_MS } from '../interruption/signals.js';
-import { isLiveNode, isServing, newerHolder } from '../slots/nodes.js';
-import type { Spec } from '../spec/spec.js';
-import { after, type WallMs } from '../time.js';
-import { type ActionOfType, type ClusterState, type FallbackDecision, type Hold, notNeeded } from './action.js';
+import type { NodeView } from '../cloud/calls.ts';
+import { heldUntil, planDrain } from '../drain/plan.ts';
+import { longestStopMs } from '../drain/stop-order.ts';
+import { NOTICE_MS } from '../interruption/signals.ts';
+import { isLiveNode, isServing, newerHolder } from '../slots/nodes.ts';
+import type { Spec } from '../spec/spec.ts';
+import { after, type WallMs } from '../time.ts';
+import { type ActionOfType, type ClusterState, type FallbackDecision, type Hold, notNeeded } from './action.ts';
 
 /** The time of an event has whole seconds, and the agent's own call takes a moment. */
 const AGENT_MARGIN_MS = 2_000;

@@ -1,10 +1,10 @@
 /** Notices that a registry has lost an image while nodes still run it, so that an operator can act before one is lost. */
 
-import { callAll, type Script } from '../cloud/script.js';
-import { pinEntries, pinnedImages } from '../release/pins.js';
-import type { ProvenVersion } from '../release/record.js';
-import { imagesOf } from '../spec/images.js';
-import type { Spec } from '../spec/spec.js';
+import { callAll, type Script } from '../cloud/script.ts';
+import { pinEntries, pinnedImages } from '../release/pins.ts';
+import type { ProvenVersion } from '../release/record.ts';
+import { imagesOf } from '../spec/images.ts';
+import type { Spec } from '../spec/spec.ts';
 
 /**
  * Returns the names of the workloads whose image is missing, by its tag or by the digest that has passed the trial. A

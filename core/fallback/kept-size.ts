@@ -1,13 +1,13 @@
 /** Restores a larger size from `synkti scale` after a deployment has overwritten the spec: see spec/size-override.ts. */
-import type { CloudResult } from '../cloud/calls.js';
-import { call, now, pause, type Script } from '../cloud/script.js';
-import { success } from '../result.js';
-import { parseSpec } from '../spec/parse.js';
-import { keptSize } from '../spec/size-override.js';
-import { type Spec, ssmJson } from '../spec/spec.js';
-import { SECOND_MS } from '../units.js';
-import { isDeploying } from './proof-wait.js';
-import { type RetryOptions, withRetries } from './retry.js';
+import type { CloudResult } from '../cloud/calls.ts';
+import { call, now, pause, type Script } from '../cloud/script.ts';
+import { success } from '../result.ts';
+import { parseSpec } from '../spec/parse.ts';
+import { keptSize } from '../spec/size-override.ts';
+import { type Spec, ssmJson } from '../spec/spec.ts';
+import { SECOND_MS } from '../units.ts';
+import { isDeploying } from './proof-wait.ts';
+import { type RetryOptions, withRetries } from './retry.ts';
 
 /** SSM can return the earlier value for a while after a write. */
 const STALE_READS = 3;

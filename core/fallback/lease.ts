@@ -9,9 +9,9 @@
  *     The lease is too old   Delete the stack.
  *     S3 returns an error    Keep the cluster.
  */
-import type { CloudError } from '../cloud/calls.js';
-import { call, now, type Script } from '../cloud/script.js';
-import type { WallMs } from '../time.js';
+import type { CloudError } from '../cloud/calls.ts';
+import { call, now, type Script } from '../cloud/script.ts';
+import type { WallMs } from '../time.ts';
 
 /** The owner renews the lease by overwriting this object. */
 export const LEASE_KEY = 'owner/lease.json';

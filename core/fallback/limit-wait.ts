@@ -1,8 +1,8 @@
 /** Tells a deployment which nodes use up the limit on launches (slots/launch-limit.ts), if that holds up its update. */
-import type { NodeView } from '../cloud/calls.js';
-import { isCounted } from '../slots/launch-limit.js';
-import { generationOf, inSlot } from '../slots/nodes.js';
-import { type Spec, slotsOf } from '../spec/spec.js';
+import type { NodeView } from '../cloud/calls.ts';
+import { isCounted } from '../slots/launch-limit.ts';
+import { generationOf, inSlot } from '../slots/nodes.ts';
+import { type Spec, slotsOf } from '../spec/spec.ts';
 
 /** The reason of a deployment has little room. */
 const MAX_NAMED = 3;

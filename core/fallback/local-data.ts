@@ -1,9 +1,9 @@
 /** Keeps the pieces of local data from expiring: see tasks/queue/data/local-data.ts. workdirs.ts decides when. */
-import type { CloudError } from '../cloud/calls.js';
-import { CONCURRENT_CALLS, call, callAll, now, type Script } from '../cloud/script.js';
-import { MAX_LISTING_BYTES, PIECES, pieceKey } from '../tasks/queue/data/local-data.js';
-import { WORKDIR_RENEWAL_MS } from '../tasks/queue/keys.js';
-import type { MonoMs } from '../time.js';
+import type { CloudError } from '../cloud/calls.ts';
+import { CONCURRENT_CALLS, call, callAll, now, type Script } from '../cloud/script.ts';
+import { MAX_LISTING_BYTES, PIECES, pieceKey } from '../tasks/queue/data/local-data.ts';
+import { WORKDIR_RENEWAL_MS } from '../tasks/queue/keys.ts';
+import type { MonoMs } from '../time.ts';
 
 const PAGE_SIZE = 1_000;
 

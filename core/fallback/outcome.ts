@@ -1,7 +1,7 @@
 /** Summarizes the results of a function's actions for its metrics, and decides whether its event must be retried. */
-import { type CloudError, type CloudErrorKind, isPendingVerification } from '../cloud/calls.js';
-import type { MetricName } from '../metrics.js';
-import type { ActionResults } from './carry-out.js';
+import { type CloudError, type CloudErrorKind, isPendingVerification } from '../cloud/calls.ts';
+import type { MetricName } from '../metrics.ts';
+import type { ActionResults } from './carry-out.ts';
 
 export interface Assessment {
   /** Whether at least one action succeeded. */

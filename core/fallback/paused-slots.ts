@@ -6,11 +6,11 @@
  * - for a slot, if a node that was launched after its last one serves.
  * - for one slot as a probe, if the cluster has launched no node for a while.
  */
-import { call, type Script } from '../cloud/script.js';
-import { bootPauseMs, bySlot, generationOf, isHolder, isServing, lastLaunchMs } from '../slots/nodes.js';
-import { slotsOf } from '../spec/spec.js';
-import { MINUTE_MS } from '../units.js';
-import type { ClusterState } from './action.js';
+import { call, type Script } from '../cloud/script.ts';
+import { bootPauseMs, bySlot, generationOf, isHolder, isServing, lastLaunchMs } from '../slots/nodes.ts';
+import { slotsOf } from '../spec/spec.ts';
+import { MINUTE_MS } from '../units.ts';
+import type { ClusterState } from './action.ts';
 
 /** A little less than the longest interval of the reconciler, so that each of those runs has a probe. */
 const PROBE_INTERVAL_MS = 4 * MINUTE_MS;

@@ -6,12 +6,12 @@
  * It also handles the cases in which no agent can write a result: no node starts with the version, or none finishes
  * booting.
  */
-import type { NodeView } from '../cloud/calls.js';
-import { call, now, pause, type Script } from '../cloud/script.js';
-import { invariant } from '../invariant.js';
-import { NODE_TIMINGS } from '../node/timings.js';
-import { isMachineCurrent } from '../release/drift.js';
-import { pinsText } from '../release/pins.js';
+import type { NodeView } from '../cloud/calls.ts';
+import { call, now, pause, type Script } from '../cloud/script.ts';
+import { invariant } from '../invariant.ts';
+import { NODE_TIMINGS } from '../node/timings.ts';
+import { isMachineCurrent } from '../release/drift.ts';
+import { pinsText } from '../release/pins.ts';
 import {
   isProofOf,
   lastTrial,
@@ -21,27 +21,27 @@ import {
   releaseState,
   type Trial,
   trialText,
-} from '../release/record.js';
-import { describeRollout, type RolloutSummary } from '../release/rollout.js';
-import { lacksTrialNode, mustBeTried } from '../release/untried.js';
-import { failedBoots, hasFailedToBoot, isBootOverdue, isLiveNode, isServing } from '../slots/nodes.js';
-import { deployedSpecVersion } from '../spec/commands.js';
-import { requiresAlarms } from '../spec/deployment.js';
-import { trialTimeoutMs } from '../spec/policy.js';
-import { isCurrent, workloadsDigest } from '../spec/revision.js';
-import { isPaused, runsTasks, type Spec } from '../spec/spec.js';
-import { countText, elapsedText } from '../text/format.js';
-import { printable } from '../text/printable.js';
-import { after, earliest, type MonoMs, type WallMs } from '../time.js';
-import { MINUTE_MS, SECOND_MS } from '../units.js';
-import type { ClusterSnapshot } from './action.js';
-import { type ClusterLocation, readCluster } from './cluster-snapshot.js';
-import { quoteConsole } from './consoles.js';
-import { ADVICE_BY_END_REASON, CLOCK_SKEW_MS, fillEmptySlots } from './deployment.js';
-import { limitWaitText } from './limit-wait.js';
-import { bakedText, OUT_OF_TIME, quietAlarmsText, STALLED, unusedAlarmsText } from './rollout-wait.js';
-import { holdNode } from './trial-node.js';
-import { explainUntried, waitsForLimit } from './untried.js';
+} from '../release/record.ts';
+import { describeRollout, type RolloutSummary } from '../release/rollout.ts';
+import { lacksTrialNode, mustBeTried } from '../release/untried.ts';
+import { failedBoots, hasFailedToBoot, isBootOverdue, isLiveNode, isServing } from '../slots/nodes.ts';
+import { deployedSpecVersion } from '../spec/commands.ts';
+import { requiresAlarms } from '../spec/deployment.ts';
+import { trialTimeoutMs } from '../spec/policy.ts';
+import { isCurrent, workloadsDigest } from '../spec/revision.ts';
+import { isPaused, runsTasks, type Spec } from '../spec/spec.ts';
+import { countText, elapsedText } from '../text/format.ts';
+import { printable } from '../text/printable.ts';
+import { after, earliest, type MonoMs, type WallMs } from '../time.ts';
+import { MINUTE_MS, SECOND_MS } from '../units.ts';
+import type { ClusterSnapshot } from './action.ts';
+import { type ClusterLocation, readCluster } from './cluster-snapshot.ts';
+import { quoteConsole } from './consoles.ts';
+import { ADVICE_BY_END_REASON, CLOCK_SKEW_MS, fillEmptySlots } from './deployment.ts';
+import { limitWaitText } from './limit-wait.ts';
+import { bakedText, OUT_OF_TIME, quietAlarmsText, STALLED, unusedAlarmsText } from './rollout-wait.ts';
+import { holdNode } from './trial-node.ts';
+import { explainUntried, waitsForLimit } from './untried.ts';
 
 /** Explains to the user why a version has not proved itself. */
 interface Problem {

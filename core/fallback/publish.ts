@@ -11,18 +11,18 @@
  * have the same ID. Of the task events, only `TaskIdle` uses these markers: see {@link publishTaskEvents}.
  */
 
-import type { CloudError, CloudResult } from '../cloud/calls.js';
-import type { ClusterEvent, Journal } from '../cloud/fallback-calls.js';
-import { call, callAll, now, pause, type Script } from '../cloud/script.js';
-import { success } from '../result.js';
-import type { Spec } from '../spec/spec.js';
-import { parseUnsavedReport } from '../tasks/queue/checkpoints/unsaved.js';
-import { ENDED, timeDigits, UNSAVED } from '../tasks/queue/keys.js';
-import { parseRecordLine } from '../tasks/queue/parse.js';
-import { parseIdleReport } from '../tasks/queue/reports/idleness.js';
-import { type MonoMs, type WallMs, wallMs } from '../time.js';
-import { HOUR_MS, MINUTE_MS, SECOND_MS } from '../units.js';
-import { checkpointMissed, taskEnded, taskIdle } from './cluster-events.js';
+import type { CloudError, CloudResult } from '../cloud/calls.ts';
+import type { ClusterEvent, Journal } from '../cloud/fallback-calls.ts';
+import { call, callAll, now, pause, type Script } from '../cloud/script.ts';
+import { success } from '../result.ts';
+import type { Spec } from '../spec/spec.ts';
+import { parseUnsavedReport } from '../tasks/queue/checkpoints/unsaved.ts';
+import { ENDED, timeDigits, UNSAVED } from '../tasks/queue/keys.ts';
+import { parseRecordLine } from '../tasks/queue/parse.ts';
+import { parseIdleReport } from '../tasks/queue/reports/idleness.ts';
+import { type MonoMs, type WallMs, wallMs } from '../time.ts';
+import { HOUR_MS, MINUTE_MS, SECOND_MS } from '../units.ts';
+import { checkpointMissed, taskEnded, taskIdle } from './cluster-events.ts';
 
 type EventOrigin = Pick<Spec, 'bucket' | 'cluster' | 'clusterUid'>;
 

@@ -2,15 +2,15 @@
  * Counts the waiting and running tasks for the dashboard. It needs no node, because a queue without nodes is the one
  * that an operator most wants to see. Listings tell almost everything, and their limits bound the cost.
  */
-import type { ListedObject } from '../cloud/fallback-calls.js';
-import { call, type Script } from '../cloud/script.js';
-import { expandOpenKey, parseArrayPart } from '../tasks/queue/arrays/arrays.js';
-import { classifyTask, isFinal, type QueueState } from '../tasks/queue/classify.js';
-import { LEASES, leaseKey, OPEN, parseArrayKey } from '../tasks/queue/keys.js';
-import { parseLease } from '../tasks/queue/parse.js';
-import type { WallMs } from '../time.js';
-import { MIB } from '../units.js';
-import { readWithin } from './read-budget.js';
+import type { ListedObject } from '../cloud/fallback-calls.ts';
+import { call, type Script } from '../cloud/script.ts';
+import { expandOpenKey, parseArrayPart } from '../tasks/queue/arrays/arrays.ts';
+import { classifyTask, isFinal, type QueueState } from '../tasks/queue/classify.ts';
+import { LEASES, leaseKey, OPEN, parseArrayKey } from '../tasks/queue/keys.ts';
+import { parseLease } from '../tasks/queue/parse.ts';
+import type { WallMs } from '../time.ts';
+import { MIB } from '../units.ts';
+import { readWithin } from './read-budget.ts';
 
 const PAGE_SIZE = 1_000;
 /** These two limits are part of the dashboard's price in docs/cost.md. The second applies to parts and to leases. */

@@ -3,8 +3,8 @@
  * each object would still let many large ones exhaust the function's memory or time, and no slot would be repaired.
  */
 
-import type { ListedObject } from '../cloud/fallback-calls.js';
-import { callAll, type Script } from '../cloud/script.js';
+import type { ListedObject } from '../cloud/fallback-calls.ts';
+import { callAll, type Script } from '../cloud/script.ts';
 
 /** An object may have grown by this much since its listing. This charge also limits the number of small objects. */
 const SLACK_BYTES = 1_024;

@@ -12,13 +12,13 @@
  * changes, and failed status checks. They are longer than the agents' timeouts, so it acts only if no agent did.
  */
 
-import type { NodeView } from '../cloud/calls.js';
-import type { Orphan } from '../cloud/fallback-calls.js';
-import { invariant } from '../invariant.js';
-import { addAnswers, type RecentAnswers } from '../relay/recent.js';
-import { releaseState } from '../release/record.js';
-import { withAwaitedSlots } from '../scaling/empty-slots.js';
-import { isFailedAttempt, slotsAwaitingProbes } from '../slots/failed-attempts.js';
+import type { NodeView } from '../cloud/calls.ts';
+import type { Orphan } from '../cloud/fallback-calls.ts';
+import { invariant } from '../invariant.ts';
+import { addAnswers, type RecentAnswers } from '../relay/recent.ts';
+import { releaseState } from '../release/record.ts';
+import { withAwaitedSlots } from '../scaling/empty-slots.ts';
+import { isFailedAttempt, slotsAwaitingProbes } from '../slots/failed-attempts.ts';
 import {
   bySlot,
   isHolder,
@@ -28,24 +28,24 @@ import {
   nextSlotLaunch,
   partitionedNodes,
   reportsFailure,
-} from '../slots/nodes.js';
-import { guarantorOf, onDemandForShare } from '../slots/zone-share.js';
-import { type Spec, slotsOf } from '../spec/spec.js';
-import { hasZoneShare } from '../spec/zone-share.js';
-import { MINUTE_MS } from '../units.js';
-import type { ClusterState, FallbackAction } from './action.js';
-import type { ZoneFacts } from './candidates.js';
+} from '../slots/nodes.ts';
+import { guarantorOf, onDemandForShare } from '../slots/zone-share.ts';
+import { type Spec, slotsOf } from '../spec/spec.ts';
+import { hasZoneShare } from '../spec/zone-share.ts';
+import { MINUTE_MS } from '../units.ts';
+import type { ClusterState, FallbackAction } from './action.ts';
+import type { ZoneFacts } from './candidates.ts';
 import {
   findLaunchLoops,
   hasCrashLoop,
   hasSharedFailure,
   hasStoppedUpdate,
   wasDeniedLaunch,
-} from './cluster-events.js';
-import { MAX_FILLS } from './fill.js';
-import { type PauseFacts, slotsToFill } from './paused-slots.js';
-import { findBrokenNodes, type HealthFacts, planTerminations } from './terminations.js';
-import { planVoluntaryReplacement } from './voluntary.js';
+} from './cluster-events.ts';
+import { MAX_FILLS } from './fill.ts';
+import { type PauseFacts, slotsToFill } from './paused-slots.ts';
+import { findBrokenNodes, type HealthFacts, planTerminations } from './terminations.ts';
+import { planVoluntaryReplacement } from './voluntary.ts';
 
 export interface ReconciliationFacts extends ZoneFacts, HealthFacts, PauseFacts {}
 

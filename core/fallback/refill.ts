@@ -2,15 +2,15 @@
  * Fills the slots of a cluster in which no node serves, and plans them again each time that EC2 refuses their sizes.
  * Without this, each smaller size would have to wait for the reconciler's next run.
  */
-import { backoffMs } from '../backoff.js';
-import { call, now, type Script, waitUntil } from '../cloud/script.js';
-import { isSameSize } from '../sizes/node-sizes.js';
-import { slotsAwaitingProbes } from '../slots/failed-attempts.js';
-import { bootPauseMs, findNodes, inSlot, isHolder, nextSlotLaunch } from '../slots/nodes.js';
-import { type Spec, slotsOf } from '../spec/spec.js';
-import { after } from '../time.js';
-import { type FillAction, type FillOptions, type FillResult, fillSlots, MAX_FILLS } from './fill.js';
-import { isUnattended, startFromZero } from './start.js';
+import { backoffMs } from '../backoff.ts';
+import { call, now, type Script, waitUntil } from '../cloud/script.ts';
+import { isSameSize } from '../sizes/node-sizes.ts';
+import { slotsAwaitingProbes } from '../slots/failed-attempts.ts';
+import { bootPauseMs, findNodes, inSlot, isHolder, nextSlotLaunch } from '../slots/nodes.ts';
+import { type Spec, slotsOf } from '../spec/spec.ts';
+import { after } from '../time.ts';
+import { type FillAction, type FillOptions, type FillResult, fillSlots, MAX_FILLS } from './fill.ts';
+import { isUnattended, startFromZero } from './start.ts';
 
 /** The first pause before slots that have stayed the same are asked for again. */
 const FIRST_PAUSE_MS = 8_000;

@@ -1,8 +1,8 @@
 /** Retries a script that failed, for as long as the function has time. */
-import type { CloudResult } from '../cloud/calls.js';
-import { now, pause, type Script } from '../cloud/script.js';
-import type { MonoMs } from '../time.js';
-import { SECOND_MS } from '../units.js';
+import type { CloudResult } from '../cloud/calls.ts';
+import { now, pause, type Script } from '../cloud/script.ts';
+import type { MonoMs } from '../time.ts';
+import { SECOND_MS } from '../units.ts';
 
 export interface RetryOptions {
   /** The time after which the script stops trying. */

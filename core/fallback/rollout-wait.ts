@@ -1,12 +1,12 @@
 /** What a deployment says about a rollout with a bake time or alarms, once its version has proved itself. */
-import { callAll, now, type Script } from '../cloud/script.js';
-import type { ReleaseRecord } from '../release/record.js';
-import { currentRollout, type RolloutSummary } from '../release/rollout.js';
-import { deployedSpecVersion } from '../spec/commands.js';
-import { requiresAlarms } from '../spec/deployment.js';
-import type { Spec } from '../spec/spec.js';
-import { countText, elapsedText, several } from '../text/format.js';
-import { printable } from '../text/printable.js';
+import { callAll, now, type Script } from '../cloud/script.ts';
+import type { ReleaseRecord } from '../release/record.ts';
+import { currentRollout, type RolloutSummary } from '../release/rollout.ts';
+import { deployedSpecVersion } from '../spec/commands.ts';
+import { requiresAlarms } from '../spec/deployment.ts';
+import type { Spec } from '../spec/spec.ts';
+import { countText, elapsedText, several } from '../text/format.ts';
+import { printable } from '../text/printable.ts';
 
 export const NOT_BAKED = 'The version has not baked.';
 

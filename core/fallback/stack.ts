@@ -3,18 +3,18 @@
  * custom resources, and builds the responses, including the messages that users see in their stack's events.
  */
 
-import { type CloudError, isNotOffered, isPendingVerification } from '../cloud/calls.js';
-import { call, type Script } from '../cloud/script.js';
-import { chooseTypes, type TypeRequirements } from '../sizes/allowed-types.js';
-import { ACCOUNT_LOCKS, findLock, readableMessage } from '../slots/account-locks.js';
-import { CLUSTER_NAME } from '../spec/spec.js';
-import { CHECKPOINTS, ENDED, OUTPUTS } from '../tasks/queue/keys.js';
-import { countText } from '../text/format.js';
-import { isObject } from '../text/json.js';
-import type { MonoMs } from '../time.js';
-import type { EmptyBucketResult, RemovalResult } from './deployment.js';
-import type { FillResult } from './fill.js';
-import { type RetryOptions, withRetries } from './retry.js';
+import { type CloudError, isNotOffered, isPendingVerification } from '../cloud/calls.ts';
+import { call, type Script } from '../cloud/script.ts';
+import { chooseTypes, type TypeRequirements } from '../sizes/allowed-types.ts';
+import { ACCOUNT_LOCKS, findLock, readableMessage } from '../slots/account-locks.ts';
+import { CLUSTER_NAME } from '../spec/spec.ts';
+import { CHECKPOINTS, ENDED, OUTPUTS } from '../tasks/queue/keys.ts';
+import { countText } from '../text/format.ts';
+import { isObject } from '../text/json.ts';
+import type { MonoMs } from '../time.ts';
+import type { EmptyBucketResult, RemovalResult } from './deployment.ts';
+import type { FillResult } from './fill.ts';
+import { type RetryOptions, withRetries } from './retry.ts';
 
 /**
  * A request for one of several kinds of custom resource. The fields `proof`, `programs`, `contents`, and `requirements`

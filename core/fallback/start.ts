@@ -8,20 +8,20 @@
  * size record, even in a running cluster. The conditional write of the node that wanted to scale to zero then fails,
  * and that node has to read the record and the queue again.
  */
-import type { CloudError, CloudResult, NodeView } from '../cloud/calls.js';
-import type { AnyCall } from '../cloud/fallback-calls.js';
-import { call, conditionalUpdate, type Decision, now, type Script } from '../cloud/script.js';
-import { invariant } from '../invariant.js';
-import { success } from '../result.js';
-import { limitsAt, type Resize, sizeFromZero, slotRange } from '../scaling/scaler.js';
-import { resized, sizedSpec, sizeText } from '../scaling/size.js';
-import { isSamePlan, type SlotPlan, withoutPlan } from '../scaling/slot-plan.js';
-import { catalogOf } from '../sizes/node-sizes.js';
-import { inSlot, isServing, reportsFailure } from '../slots/nodes.js';
-import { isPaused, type SizeReason, type Spec, slotsOf } from '../spec/spec.js';
-import type { WallMs } from '../time.js';
-import { readSize } from './cluster-snapshot.js';
-import { EMPTY_QUEUE, hopelessIn, planSlots, readQueueHead, UNREAD_QUEUE, usableNodes } from './first-slots.js';
+import type { CloudError, CloudResult, NodeView } from '../cloud/calls.ts';
+import type { AnyCall } from '../cloud/fallback-calls.ts';
+import { call, conditionalUpdate, type Decision, now, type Script } from '../cloud/script.ts';
+import { invariant } from '../invariant.ts';
+import { success } from '../result.ts';
+import { limitsAt, type Resize, sizeFromZero, slotRange } from '../scaling/scaler.ts';
+import { resized, sizedSpec, sizeText } from '../scaling/size.ts';
+import { isSamePlan, type SlotPlan, withoutPlan } from '../scaling/slot-plan.ts';
+import { catalogOf } from '../sizes/node-sizes.ts';
+import { inSlot, isServing, reportsFailure } from '../slots/nodes.ts';
+import { isPaused, type SizeReason, type Spec, slotsOf } from '../spec/spec.ts';
+import type { WallMs } from '../time.ts';
+import { readSize } from './cluster-snapshot.ts';
+import { EMPTY_QUEUE, hopelessIn, planSlots, readQueueHead, UNREAD_QUEUE, usableNodes } from './first-slots.ts';
 
 export interface StartResult {
   /** The spec with the cluster's size after this script. */

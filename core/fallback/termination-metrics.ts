@@ -1,10 +1,10 @@
 /** Computes the figures for two groups of metrics: how a node's drain went, and what the cluster costs. */
 
-import type { Pool, SpotPrice } from '../cloud/fallback-calls.js';
-import { DRAIN_STEPS, type DrainMetrics, type DrainStepTiming, drainMetrics } from '../drain/steps.js';
-import { isObject, type JsonObject, jsonIn } from '../text/json.js';
-import { type WallMs, wallMs } from '../time.js';
-import { DAY_MS } from '../units.js';
+import type { Pool, SpotPrice } from '../cloud/fallback-calls.ts';
+import { DRAIN_STEPS, type DrainMetrics, type DrainStepTiming, drainMetrics } from '../drain/steps.ts';
+import { isObject, type JsonObject, jsonIn } from '../text/json.ts';
+import { type WallMs, wallMs } from '../time.ts';
+import { DAY_MS } from '../units.ts';
 
 /** These metrics are logged as they are, so the field names are part of the log format. */
 export interface TerminationMetrics extends DrainMetrics {

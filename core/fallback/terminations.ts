@@ -4,13 +4,13 @@
  * cluster, or if another node has taken its place. `TerminationReason` in action.ts lists the cases.
  */
 
-import type { NodeView } from '../cloud/calls.js';
-import type { ImpairedInstance, RegisteredTarget } from '../cloud/fallback-calls.js';
-import type { SlotLaunch } from '../cloud/slot-generation.js';
-import { longestStopMs } from '../drain/stop-order.js';
-import { invariant } from '../invariant.js';
-import { NODE_TIMINGS } from '../node/timings.js';
-import { REMOVAL_MS, usesProbes } from '../slots/failed-attempts.js';
+import type { NodeView } from '../cloud/calls.ts';
+import type { ImpairedInstance, RegisteredTarget } from '../cloud/fallback-calls.ts';
+import type { SlotLaunch } from '../cloud/slot-generation.ts';
+import { longestStopMs } from '../drain/stop-order.ts';
+import { invariant } from '../invariant.ts';
+import { NODE_TIMINGS } from '../node/timings.ts';
+import { REMOVAL_MS, usesProbes } from '../slots/failed-attempts.ts';
 import {
   generationOf,
   isBesideSharedFailure,
@@ -18,14 +18,14 @@ import {
   isLiveNode,
   needsRepair,
   reportsFailure,
-} from '../slots/nodes.js';
-import { yieldsTo } from '../slots/surplus.js';
-import { isPaused, runsTasks, type Spec, slotsOf } from '../spec/spec.js';
-import { hasZoneShare } from '../spec/zone-share.js';
-import { MAX_STOP_MS } from '../tasks/worker/drain/stop-times.js';
-import type { WallMs } from '../time.js';
-import { DAY_MS, MINUTE_MS } from '../units.js';
-import type { ActionOfType, ClusterState, TerminationReason } from './action.js';
+} from '../slots/nodes.ts';
+import { yieldsTo } from '../slots/surplus.ts';
+import { isPaused, runsTasks, type Spec, slotsOf } from '../spec/spec.ts';
+import { hasZoneShare } from '../spec/zone-share.ts';
+import { MAX_STOP_MS } from '../tasks/worker/drain/stop-times.ts';
+import type { WallMs } from '../time.ts';
+import { DAY_MS, MINUTE_MS } from '../units.ts';
+import type { ActionOfType, ClusterState, TerminationReason } from './action.ts';
 
 /** How long duplicate nodes get to resolve their conflict themselves, counted from the later launch. */
 const DUPLICATE_TIMEOUT_MS = 5 * MINUTE_MS;

@@ -2,13 +2,13 @@
  * Gives a service that its schedule or its queue has emptied one node for the time of a deployment. The size record says
  * until when, and each stage of the wait extends that. So the node also leaves if the deployment's function dies.
  */
-import type { AnyCall } from '../cloud/fallback-calls.js';
-import { conditionalUpdate, type Decision, now, type Script } from '../cloud/script.js';
-import { resized, sizedSpec, sizeText } from '../scaling/size.js';
-import { withoutPlan } from '../scaling/slot-plan.js';
-import type { Spec } from '../spec/spec.js';
-import type { WallMs } from '../time.js';
-import { readSize } from './cluster-snapshot.js';
+import type { AnyCall } from '../cloud/fallback-calls.ts';
+import { conditionalUpdate, type Decision, now, type Script } from '../cloud/script.ts';
+import { resized, sizedSpec, sizeText } from '../scaling/size.ts';
+import { withoutPlan } from '../scaling/slot-plan.ts';
+import type { Spec } from '../spec/spec.ts';
+import type { WallMs } from '../time.ts';
+import { readSize } from './cluster-snapshot.ts';
 
 /**
  * Returns the spec with its new size, or null if the size record could not be written.

@@ -1,13 +1,13 @@
 /** Tells a deployment why no node has tried its version, and how to get the version deployed. */
-import { callAll, type Script } from '../cloud/script.js';
-import { isLiveNode, nextSlotLaunch } from '../slots/nodes.js';
-import { refusalFor } from '../slots/refusal.js';
-import { isPaused, runsTasks, slotsOf } from '../spec/spec.js';
-import { waitsForLaunchLimit } from '../stored/cloud/tags.js';
-import { printable } from '../text/printable.js';
-import type { WallMs } from '../time.js';
-import type { ClusterSnapshot } from './action.js';
-import { limitWaitText } from './limit-wait.js';
+import { callAll, type Script } from '../cloud/script.ts';
+import { isLiveNode, nextSlotLaunch } from '../slots/nodes.ts';
+import { refusalFor } from '../slots/refusal.ts';
+import { isPaused, runsTasks, slotsOf } from '../spec/spec.ts';
+import { waitsForLaunchLimit } from '../stored/cloud/tags.ts';
+import { printable } from '../text/printable.ts';
+import type { WallMs } from '../time.ts';
+import type { ClusterSnapshot } from './action.ts';
+import { limitWaitText } from './limit-wait.ts';
 
 /** An update starts in the lowest slot, unless another one is down. */
 const MAX_SLOTS_READ = 20;

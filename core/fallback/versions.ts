@@ -3,12 +3,12 @@
  * (core/release/versions.ts), except that functions never write the release record.
  */
 
-import { call, now, type Script } from '../cloud/script.js';
-import { lastFailedStart, withFailedStarts } from '../release/fallback.js';
-import { formerVersion, type ProvenVersion, parseReleaseOrNull, type ReleaseRecord } from '../release/record.js';
-import { newestSpec, prefersNewest, provenSpec, takesVacatedSlot, wasLaunchedWith } from '../release/versions.js';
-import { failedStarts, findNodes, inSlot, nextSlotLaunch } from '../slots/nodes.js';
-import type { Spec } from '../spec/spec.js';
+import { call, now, type Script } from '../cloud/script.ts';
+import { lastFailedStart, withFailedStarts } from '../release/fallback.ts';
+import { formerVersion, type ProvenVersion, parseReleaseOrNull, type ReleaseRecord } from '../release/record.ts';
+import { newestSpec, prefersNewest, provenSpec, takesVacatedSlot, wasLaunchedWith } from '../release/versions.ts';
+import { failedStarts, findNodes, inSlot, nextSlotLaunch } from '../slots/nodes.ts';
+import type { Spec } from '../spec/spec.ts';
 
 /**
  * How many times to try reading the release record. If all attempts fail, the function launches the newest version,

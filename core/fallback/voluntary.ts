@@ -5,17 +5,17 @@
  *
  * To add a kind, add a row here, its name in slots/replacement-reasons.ts, and a line in docs/design/failover.md.
  */
-import type { NodeView } from '../cloud/calls.js';
-import { PAUSED_REBALANCE, STOPPED_UPDATE } from '../cloud/tags.js';
-import { releaseState } from '../release/record.js';
-import { surgeWithinLimits } from '../release/surge.js';
-import { hasOnlyFailedVersion } from '../release/versions.js';
-import { checkSafety, poolName, type SafetyView } from '../safety/check.js';
-import { typesOfSlot } from '../sizes/node-sizes.js';
-import { generationOf, inSlot, isHolder, isLeaving, isLiveNode, isReclaimed, nextSlotLaunch } from '../slots/nodes.js';
-import { REPLACEMENT_REASONS, type ReplacementReason } from '../slots/replacement-reasons.js';
-import { isPaused, type Spec } from '../spec/spec.js';
-import type { ActionOfType } from './action.js';
+import type { NodeView } from '../cloud/calls.ts';
+import { PAUSED_REBALANCE, STOPPED_UPDATE } from '../cloud/tags.ts';
+import { releaseState } from '../release/record.ts';
+import { surgeWithinLimits } from '../release/surge.ts';
+import { hasOnlyFailedVersion } from '../release/versions.ts';
+import { checkSafety, poolName, type SafetyView } from '../safety/check.ts';
+import { typesOfSlot } from '../sizes/node-sizes.ts';
+import { generationOf, inSlot, isHolder, isLeaving, isLiveNode, isReclaimed, nextSlotLaunch } from '../slots/nodes.ts';
+import { REPLACEMENT_REASONS, type ReplacementReason } from '../slots/replacement-reasons.ts';
+import { isPaused, type Spec } from '../spec/spec.ts';
+import type { ActionOfType } from './action.ts';
 import {
   agedNodes,
   type Candidate,
@@ -30,8 +30,8 @@ import {
   oversizedBaseNodes,
   slotOf,
   type ZoneFacts,
-} from './candidates.js';
-import { MAX_FILLS } from './fill.js';
+} from './candidates.ts';
+import { MAX_FILLS } from './fill.ts';
 
 interface Replacement {
   readonly reason: ReplacementReason;

@@ -9,15 +9,15 @@
  *
  * Scanning a long queue takes several runs of the reconciler. A cursor in S3 remembers the position between them.
  */
-import type { CloudError } from '../cloud/calls.js';
-import type { ListedObject } from '../cloud/fallback-calls.js';
-import { call, callAll, now, type Script } from '../cloud/script.js';
-import { type Field, optional, type ReadBy, type Readers, read } from '../spec/field.js';
-import { MAX_GATE_BYTES, parseGate } from '../tasks/gates/gate.js';
-import { parseArrayPart } from '../tasks/queue/arrays/arrays.js';
-import { localDataOf } from '../tasks/queue/data/data-urls.js';
-import { listingKey, PIECES } from '../tasks/queue/data/local-data.js';
-import { wallTime } from '../tasks/queue/fields.js';
+import type { CloudError } from '../cloud/calls.ts';
+import type { ListedObject } from '../cloud/fallback-calls.ts';
+import { call, callAll, now, type Script } from '../cloud/script.ts';
+import { type Field, optional, type ReadBy, type Readers, read } from '../spec/field.ts';
+import { MAX_GATE_BYTES, parseGate } from '../tasks/gates/gate.ts';
+import { parseArrayPart } from '../tasks/queue/arrays/arrays.ts';
+import { localDataOf } from '../tasks/queue/data/data-urls.ts';
+import { listingKey, PIECES } from '../tasks/queue/data/local-data.ts';
+import { wallTime } from '../tasks/queue/fields.ts';
 import {
   BLOCKED,
   OPEN,
@@ -26,12 +26,12 @@ import {
   WORKDIR_RENEWAL_MS,
   WORKDIRS,
   workdirKey,
-} from '../tasks/queue/keys.js';
-import { MAX_RECORD_TEXT, parseTaskSpec } from '../tasks/queue/parse.js';
-import type { TaskSpec } from '../tasks/queue/task.js';
-import type { MonoMs, WallMs } from '../time.js';
-import { DAY_MS, HOUR_MS } from '../units.js';
-import { type PieceScan, renewPieces } from './local-data.js';
+} from '../tasks/queue/keys.ts';
+import { MAX_RECORD_TEXT, parseTaskSpec } from '../tasks/queue/parse.ts';
+import type { TaskSpec } from '../tasks/queue/task.ts';
+import type { MonoMs, WallMs } from '../time.ts';
+import { DAY_MS, HOUR_MS } from '../units.ts';
+import { type PieceScan, renewPieces } from './local-data.ts';
 
 const CURSOR_KEY = 'events/workdirs';
 /** The time from the start of one scan to the start of the next. */

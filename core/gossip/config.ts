@@ -1,6 +1,6 @@
 /**
  * The constants of gossip, for a VPC. They follow `DefaultLANConfig` of HashiCorp memberlist (config.go). Comments explain
- * the differences. test/core/gossip/budget.long.test.ts checks the idle cost and the detection times.
+ * the differences. core/test/gossip/budget.long.test.ts checks the idle cost and the detection times.
  */
 const LAN = {
   /** Time between probes. A higher value sends fewer datagrams but delays detection. */

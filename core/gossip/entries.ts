@@ -2,8 +2,8 @@
  * The fields that a member has gained since the layout of codec.ts was fixed. Each travels as an entry such as `disk=100` at
  * the end of the list of cached data, where a node that does not know it ignores it and passes it on. Digests contain no `=`.
  */
-import { GOSSIP_RULES } from '../skew.js';
-import { type LaterFields, MAX_CACHED_DATA, type Meta, S3_LACKS, TURN_PHASES } from './member.js';
+import { GOSSIP_RULES } from '../skew.ts';
+import { type LaterFields, MAX_CACHED_DATA, type Meta, S3_LACKS, TURN_PHASES } from './member.ts';
 
 type Values = { [Name in keyof LaterFields]-?: NonNullable<LaterFields[Name]> };
 type Name = keyof Values;

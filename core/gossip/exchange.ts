@@ -1,12 +1,12 @@
-import { chance, pick, randomBetween } from '../rng.js';
-import { after } from '../time.js';
-import { EXCHANGE_MEMBERS_MAX } from './codec.js';
-import { exchangeIntervalMs } from './config.js';
-import type { Address, Exchange, Member } from './member.js';
-import { isLive, supersedes } from './member.js';
-import { expectMany, liveCount, put, sample } from './roster.js';
-import type { GossipState, Turn } from './state.js';
-import { handleAlive, handleSuspect } from './updates.js';
+import { chance, pick, randomBetween } from '../rng.ts';
+import { after } from '../time.ts';
+import { EXCHANGE_MEMBERS_MAX } from './codec.ts';
+import { exchangeIntervalMs } from './config.ts';
+import type { Address, Exchange, Member } from './member.ts';
+import { isLive, supersedes } from './member.ts';
+import { expectMany, liveCount, put, sample } from './roster.ts';
+import type { GossipState, Turn } from './state.ts';
+import { handleAlive, handleSuspect } from './updates.ts';
 
 /**
  * Exchanges the full state over TCP. This repairs lost updates, adds new members through seeds, and heals network

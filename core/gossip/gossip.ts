@@ -1,8 +1,8 @@
-import { after, type Context, earliest, type MonoMs, NEVER } from '../time.js';
-import { unsendable } from './codec.js';
-import type { GossipConfig } from './config.js';
-import { beginJoin, fullState, mergeExchange, runExchange, runJoin, runReconnect, seedAnswered } from './exchange.js';
-import type { Address, Exchange, Member, Message, Meta } from './member.js';
+import { after, type Context, earliest, type MonoMs, NEVER } from '../time.ts';
+import { unsendable } from './codec.ts';
+import type { GossipConfig } from './config.ts';
+import { beginJoin, fullState, mergeExchange, runExchange, runJoin, runReconnect, seedAnswered } from './exchange.ts';
+import type { Address, Exchange, Member, Message, Meta } from './member.ts';
 import {
   dropProbes,
   handleAck,
@@ -11,12 +11,12 @@ import {
   nextProbeDeadlineMs,
   runProbes,
   startProbes,
-} from './probe.js';
-import { allMembers, forgetDead, liveOnes, nextForgetMs, sample } from './roster.js';
-import { adjustAwareness, type GossipEffect, GossipState, hasLeft, send, type Turn } from './state.js';
-import { accusationOf, announce, endSuspicions, handleAlive, handleDead, handleSuspect } from './updates.js';
+} from './probe.ts';
+import { allMembers, forgetDead, liveOnes, nextForgetMs, sample } from './roster.ts';
+import { adjustAwareness, type GossipEffect, GossipState, hasLeft, send, type Turn } from './state.ts';
+import { accusationOf, announce, endSuspicions, handleAlive, handleDead, handleSuspect } from './updates.ts';
 
-export type { GossipEffect, GossipState, MemberChange } from './state.js';
+export type { GossipEffect, GossipState, MemberChange } from './state.ts';
 
 /**
  * Cluster membership by gossip: SWIM (Das, Gupta, Motivala, DSN 2002) with Lifeguard (Dadgar, Phillips, Currey, DSN

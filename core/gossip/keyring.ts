@@ -12,10 +12,10 @@
  * 2. Make it the primary key on all nodes.
  * 3. Remove the old key.
  */
-import { FORMAT } from '../formats.js';
-import { failure, type Result, success } from '../result.js';
-import { isObject, jsonIn } from '../text/json.js';
-import type { WallMs } from '../time.js';
+import { FORMAT } from '../formats.ts';
+import { failure, type Result, success } from '../result.ts';
+import { isObject, jsonIn } from '../text/json.ts';
+import type { WallMs } from '../time.ts';
 
 export interface Keyring {
   readonly primary: Key;

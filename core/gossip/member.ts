@@ -1,7 +1,7 @@
-import type { SlotLaunch } from '../cloud/slot-generation.js';
-import type { DrainCause } from '../interruption/causes.js';
-import type { GOSSIP_RULES } from '../skew.js';
-import type { WallMs } from '../time.js';
+import type { SlotLaunch } from '../cloud/slot-generation.ts';
+import type { DrainCause } from '../interruption/causes.ts';
+import type { GOSSIP_RULES } from '../skew.ts';
+import type { WallMs } from '../time.ts';
 
 export interface Address {
   readonly host: string;

@@ -1,9 +1,9 @@
-import { after, earliest, type MonoMs, NEVER } from '../time.js';
-import { probeIntervalMs } from './config.js';
-import type { Address, Member, Message } from './member.js';
-import { liveCount, nextInRound, sample } from './roster.js';
-import { adjustAwareness, type GossipState, type Probe, scaled, send, type Turn } from './state.js';
-import { accusationOf, handleSuspect } from './updates.js';
+import { after, earliest, type MonoMs, NEVER } from '../time.ts';
+import { probeIntervalMs } from './config.ts';
+import type { Address, Member, Message } from './member.ts';
+import { liveCount, nextInRound, sample } from './roster.ts';
+import { adjustAwareness, type GossipState, type Probe, scaled, send, type Turn } from './state.ts';
+import { accusationOf, handleSuspect } from './updates.ts';
 
 /**
  * Probes members (SWIM, DSN 2002, section 3.1, with the additions of Lifeguard):

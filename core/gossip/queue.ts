@@ -1,4 +1,4 @@
-import type { Message } from './member.js';
+import type { Message } from './member.ts';
 
 /**
  * A bounded queue of updates for the next datagrams. It has one update per member, and a newer update replaces the

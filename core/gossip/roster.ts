@@ -1,8 +1,8 @@
-import { randomInt, shuffled } from '../rng.js';
-import { compareText } from '../text/format.js';
-import { after, type Context, type MonoMs, NEVER } from '../time.js';
-import type { Member } from './member.js';
-import { isLive } from './member.js';
+import { randomInt, shuffled } from '../rng.ts';
+import { compareText } from '../text/format.ts';
+import { after, type Context, type MonoMs, NEVER } from '../time.ts';
+import type { Member } from './member.ts';
+import { isLive } from './member.ts';
 
 /**
  * All members that this node knows, including itself: their records, the probe order, and the departed members. Records

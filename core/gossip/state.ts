@@ -1,11 +1,11 @@
-import { randomInt } from '../rng.js';
-import { after, type Context, type MonoMs, NEVER } from '../time.js';
-import { encodedSize, MESSAGES_BUDGET } from './codec.js';
-import { exchangeIntervalMs, type GossipConfig, probeIntervalMs, retransmitLimit } from './config.js';
-import type { Address, Exchange, Member, Message } from './member.js';
-import { type BroadcastQueue, createQueue, enqueue, nextUpdates } from './queue.js';
-import { liveCount, Roster } from './roster.js';
-import type { Suspicion } from './suspicion.js';
+import { randomInt } from '../rng.ts';
+import { after, type Context, type MonoMs, NEVER } from '../time.ts';
+import { encodedSize, MESSAGES_BUDGET } from './codec.ts';
+import { exchangeIntervalMs, type GossipConfig, probeIntervalMs, retransmitLimit } from './config.ts';
+import type { Address, Exchange, Member, Message } from './member.ts';
+import { type BroadcastQueue, createQueue, enqueue, nextUpdates } from './queue.ts';
+import { liveCount, Roster } from './roster.ts';
+import type { Suspicion } from './suspicion.ts';
 
 /** The gossip state of one node. `stepGossip` owns it and updates it in place. */
 export class GossipState {

@@ -1,5 +1,5 @@
-import { after, type MonoMs } from '../time.js';
-import type { GossipConfig } from './config.js';
+import { after, type MonoMs } from '../time.ts';
+import type { GossipConfig } from './config.ts';
 
 /**
  * Dynamic suspicion (Lifeguard, DSN 2018, section IV-B; memberlist suspicion.go). A single accuser may be the faulty

@@ -1,10 +1,10 @@
-import { chance } from '../rng.js';
-import { earliest, NEVER } from '../time.js';
-import type { Member, Message } from './member.js';
-import { isLive, supersedes } from './member.js';
-import { liveCount, put, sample } from './roster.js';
-import { adjustAwareness, hasLeft, type MemberChange, spread, type Turn } from './state.js';
-import { Suspicion } from './suspicion.js';
+import { chance } from '../rng.ts';
+import { earliest, NEVER } from '../time.ts';
+import type { Member, Message } from './member.ts';
+import { isLive, supersedes } from './member.ts';
+import { liveCount, put, sample } from './roster.ts';
+import { adjustAwareness, hasLeft, type MemberChange, spread, type Turn } from './state.ts';
+import { Suspicion } from './suspicion.ts';
 
 /**
  * Handles updates about members. A node refutes a suspicion about itself. It stores a new fact about another member,

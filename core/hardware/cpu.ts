@@ -2,7 +2,7 @@
  * Decides which nodes can continue a suspended task. A program selects its code by the instructions of the CPU when it
  * starts, so it can continue only on a CPU with the same ones.
  */
-import { hash32 } from '../rng.js';
+import { hash32 } from '../rng.ts';
 
 /**
  * The flags of x86 that stand for instructions or registers. The others differ between the sizes of one instance family,

@@ -1,5 +1,5 @@
 /** Derives the size of an instance type from its name, so that nodes and functions agree on it without asking EC2. */
-import type { Requests, Resources } from './resources.js';
+import type { Requests, Resources } from './resources.ts';
 
 /** The size of a slot can also have requests, which its launch must meet. That of an instance type has none. */
 export interface InstanceSize extends Requests {

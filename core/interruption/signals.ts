@@ -4,9 +4,9 @@
  *
  * To add a signal, add an entry here, its cause in `causes.ts`, and its event pattern in `lib/fallback/fallback.ts`.
  */
-import { show } from '../text/format.js';
-import { isObject, type JsonObject, jsonIn } from '../text/json.js';
-import { type WallMs, wallMs } from '../time.js';
+import { show } from '../text/format.ts';
+import { isObject, type JsonObject, jsonIn } from '../text/json.ts';
+import { type WallMs, wallMs } from '../time.ts';
 
 interface SignalSource {
   /** `drain`: the node drains immediately. `at-risk`: it continues to serve, and may get a replacement. */

@@ -6,8 +6,8 @@
  * clock says. So only a notice in the first answer to an agent can be too old.
  */
 
-import type { PolicySpec } from '../spec/spec.js';
-import { after, type Context, type MonoMs, type WallMs } from '../time.js';
+import type { PolicySpec } from '../spec/spec.ts';
+import { after, type Context, type MonoMs, type WallMs } from '../time.ts';
 import {
   type InterruptionNotice,
   isInterruption,
@@ -16,7 +16,7 @@ import {
   type Reading,
   type RiskNotice,
   type Signal,
-} from './signals.js';
+} from './signals.ts';
 
 export interface InterruptionState {
   readonly interruption: InterruptionNotice | null;

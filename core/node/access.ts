@@ -6,9 +6,9 @@
  *
  * The response to a call arrives in a later step, so each response handler has a declaration of its own.
  */
-import type { WithWritable } from '../access.js';
-import type { GossipState } from '../gossip/gossip.js';
-import type { NodeState } from './state.js';
+import type { WithWritable } from '../access.ts';
+import type { GossipState } from '../gossip/gossip.ts';
+import type { NodeState } from './state.ts';
 
 /**
  * The node's state, in which only the given fields and their contents can be changed. The gossip state is exempt, because

@@ -2,10 +2,10 @@
  * The time by the clock of AWS. A schedule decides for the whole cluster, so one node with a wrong clock must not apply
  * it at the wrong hour. AWS rejects a request with a wrong time, but its SDK then corrects the signatures by itself.
  */
-import type { StoredText } from '../cloud/calls.js';
-import { after, type WallMs } from '../time.js';
-import type { ReadonlyState, Writable } from './access.js';
-import type { Step } from './step.js';
+import type { StoredText } from '../cloud/calls.ts';
+import { after, type WallMs } from '../time.ts';
+import type { ReadonlyState, Writable } from './access.ts';
+import type { Step } from './step.ts';
 
 /** S3 reports whole seconds, and its response takes time. Within this limit, the node's own clock is more exact. */
 const TOLERANCE_MS = 10_000;

@@ -1,6 +1,6 @@
-import type { Outcome } from '../cloud/calls.js';
-import type { MonoMs } from '../time.js';
-import type { Step } from './step.js';
+import type { Outcome } from '../cloud/calls.ts';
+import type { MonoMs } from '../time.ts';
+import type { Step } from './step.ts';
 
 /** Receives the outcome of a call, in a later step than the one that sent it. */
 export type ResponseHandler<State, CallOutcome = Outcome> = (state: State, outcome: CallOutcome, step: Step) => void;

@@ -2,12 +2,12 @@
  * Sends calls to AWS through the host, and routes each response to its handler. A handler runs at most once: with the
  * host's `outcome` event, or with an error if that event does not arrive in time.
  */
-import type { NodeCall, Outcome } from '../cloud/calls.js';
-import { failure } from '../result.js';
-import type { ReadonlyState, Writable } from './access.js';
-import type { ResponseHandler } from './calls-state.js';
-import type { NodeState } from './state.js';
-import type { Step } from './step.js';
+import type { NodeCall, Outcome } from '../cloud/calls.ts';
+import { failure } from '../result.ts';
+import type { ReadonlyState, Writable } from './access.ts';
+import type { ResponseHandler } from './calls-state.ts';
+import type { NodeState } from './state.ts';
+import type { Step } from './step.ts';
 
 /** How long the host waits for a response from AWS. */
 const TIMEOUT_MS = 5_000;

@@ -1,6 +1,6 @@
 /** The relations between the fields of a node's state. Each check takes constant time, because every step runs them. */
-import { invariant } from '../invariant.js';
-import type { ReadonlyState } from './access.js';
+import { invariant } from '../invariant.ts';
+import type { ReadonlyState } from './access.ts';
 
 /** Checks what must hold at the end of each step. */
 export function checkInvariants(state: ReadonlyState): void {

@@ -10,40 +10,40 @@
  * 3. The host carries out the resulting effects. It reports the outcome of each call as a new event.
  */
 
-import { GOSSIP_PRESETS } from '../gossip/config.js';
-import { createGossip, nextGossipDeadlineMs } from '../gossip/gossip.js';
-import type { ReleaseRecord } from '../release/record.js';
-import { specToRun } from '../release/versions.js';
-import { sizedSpec } from '../scaling/size.js';
-import type { Spec } from '../spec/spec.js';
-import { type Context, earliest, type MonoMs, NEVER } from '../time.js';
-import { deliverOutcome, expireCalls } from './calls.js';
-import { handleStopRequest, reconcileLeaving } from './drain/draining.js';
-import { handleImds, reconcileInterruption } from './drain/interruption.js';
-import { reconcilePostponement } from './drain/postponed-replacement.js';
-import { reportRebalancePause } from './drain/rebalance-pause.js';
-import { reconcileBlockedDisruption } from './drain/safety.js';
-import { reconcileTaskWait } from './drain/tasks.js';
-import { reconcileCanary } from './health/canary.js';
-import { reconcileRepair } from './health/repair.js';
-import { handleDiskReport, handleWorkloadStatus, reconcileServing, reconcileStart } from './health/serving.js';
-import { addNewTargets } from './health/targets.js';
-import { checkInvariants } from './invariants.js';
-import { reconcileVacancies } from './launch/empty-slots.js';
-import { reconcileLaunchLimit } from './launch/launch-limit.js';
-import { reconcileProvisioning } from './launch/provisioning.js';
-import { buildMeta, gossip, handlePublication, publishMeta } from './peers/gossiping.js';
-import { reconcileOwnTags } from './peers/own-tags.js';
-import type { NodeEffect, NodeEvent } from './port.js';
-import { reconcileRelease } from './release/release.js';
-import { reconcileUpdate } from './release/rolling-update.js';
-import { reconcileSpec } from './release/spec-watch.js';
-import { handleOutput } from './release/trial.js';
-import { reconcileReplicas } from './replicas/replicas.js';
-import { reconcileLocks } from './replicas/singleton-lock.js';
-import { handleLoadReports, reconcileScaling } from './scaling/scaling.js';
-import { type NodeIdentity, NodeState } from './state.js';
-import { Step } from './step.js';
+import { GOSSIP_PRESETS } from '../gossip/config.ts';
+import { createGossip, nextGossipDeadlineMs } from '../gossip/gossip.ts';
+import type { ReleaseRecord } from '../release/record.ts';
+import { specToRun } from '../release/versions.ts';
+import { sizedSpec } from '../scaling/size.ts';
+import type { Spec } from '../spec/spec.ts';
+import { type Context, earliest, type MonoMs, NEVER } from '../time.ts';
+import { deliverOutcome, expireCalls } from './calls.ts';
+import { handleStopRequest, reconcileLeaving } from './drain/draining.ts';
+import { handleImds, reconcileInterruption } from './drain/interruption.ts';
+import { reconcilePostponement } from './drain/postponed-replacement.ts';
+import { reportRebalancePause } from './drain/rebalance-pause.ts';
+import { reconcileBlockedDisruption } from './drain/safety.ts';
+import { reconcileTaskWait } from './drain/tasks.ts';
+import { reconcileCanary } from './health/canary.ts';
+import { reconcileRepair } from './health/repair.ts';
+import { handleDiskReport, handleWorkloadStatus, reconcileServing, reconcileStart } from './health/serving.ts';
+import { addNewTargets } from './health/targets.ts';
+import { checkInvariants } from './invariants.ts';
+import { reconcileVacancies } from './launch/empty-slots.ts';
+import { reconcileLaunchLimit } from './launch/launch-limit.ts';
+import { reconcileProvisioning } from './launch/provisioning.ts';
+import { buildMeta, gossip, handlePublication, publishMeta } from './peers/gossiping.ts';
+import { reconcileOwnTags } from './peers/own-tags.ts';
+import type { NodeEffect, NodeEvent } from './port.ts';
+import { reconcileRelease } from './release/release.ts';
+import { reconcileUpdate } from './release/rolling-update.ts';
+import { reconcileSpec } from './release/spec-watch.ts';
+import { handleOutput } from './release/trial.ts';
+import { reconcileReplicas } from './replicas/replicas.ts';
+import { reconcileLocks } from './replicas/singleton-lock.ts';
+import { handleLoadReports, reconcileScaling } from './scaling/scaling.ts';
+import { type NodeIdentity, NodeState } from './state.ts';
+import { Step } from './step.ts';
 
 /**
  * The controllers, in the order in which they run after every event. Each one's signature lists the fields that it may

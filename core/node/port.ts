@@ -3,15 +3,15 @@
  * fault schedule. The host sends events, and carries out the effects that each step returns.
  */
 
-import type { NodeCall, Outcome } from '../cloud/calls.js';
-import type { GossipEffect, GossipEvent } from '../gossip/gossip.js';
-import type { WorkloadHealth } from '../gossip/member.js';
-import type { Signal } from '../interruption/signals.js';
-import type { LogFields, LogLevel } from '../log.js';
-import type { Pins } from '../release/proven-version.js';
-import type { OpenTasks } from '../scaling/demand.js';
-import type { OnDemandWish } from '../spec/on-demand.js';
-import type { IndexOutage } from '../tasks/worker/port.js';
+import type { NodeCall, Outcome } from '../cloud/calls.ts';
+import type { GossipEffect, GossipEvent } from '../gossip/gossip.ts';
+import type { WorkloadHealth } from '../gossip/member.ts';
+import type { Signal } from '../interruption/signals.ts';
+import type { LogFields, LogLevel } from '../log.ts';
+import type { Pins } from '../release/proven-version.ts';
+import type { OpenTasks } from '../scaling/demand.ts';
+import type { OnDemandWish } from '../spec/on-demand.ts';
+import type { IndexOutage } from '../tasks/worker/port.ts';
 
 export type NodeEvent =
   /** A `tick` says that `nextDeadlineMs` has passed. The other gossip events come from the network. */

@@ -4,30 +4,30 @@
  * parts are defined in the other `*-state.ts` files.
  */
 
-import type { SlotLaunch } from '../cloud/slot-generation.js';
-import type { Drain } from '../drain/drain.js';
-import type { GossipState } from '../gossip/gossip.js';
-import type { Address, Leaving, Meta } from '../gossip/member.js';
-import { NO_INTERRUPTION } from '../interruption/tracker.js';
-import { effectiveRevision } from '../release/drift.js';
-import type { ReleaseRecord } from '../release/record.js';
-import type { Provisioning } from '../slots/provisioning-state.js';
-import type { OnDemandWish } from '../spec/on-demand.js';
-import type { Spec } from '../spec/spec.js';
-import type { IndexOutage } from '../tasks/worker/port.js';
-import { after, type MonoMs, type WallMs } from '../time.js';
-import { Calls } from './calls-state.js';
-import type { BlockedDisruption, IndexWait, Postponement, RollingUpdate, TaskWait } from './drain/disruption-state.js';
-import { RepairState } from './health/repair-state.js';
-import { initialWorkloadState, type Target, type WorkloadState } from './health/workload-state.js';
-import { type OwnTag, type PhaseTag, type TagState, UNWRITTEN_PHASE_TAG, unwrittenTags } from './peers/tag-state.js';
-import type { RunningTask } from './port.js';
-import { BatchState } from './release/batch-state.js';
-import { ReleaseProgress } from './release/release-state.js';
-import { ReplicaState } from './replicas/replica-state.js';
-import { ScalingState } from './scaling/scaling-state.js';
-import { LONG_AGO } from './step.js';
-import { type NodeTimings, nodeTimings } from './timings.js';
+import type { SlotLaunch } from '../cloud/slot-generation.ts';
+import type { Drain } from '../drain/drain.ts';
+import type { GossipState } from '../gossip/gossip.ts';
+import type { Address, Leaving, Meta } from '../gossip/member.ts';
+import { NO_INTERRUPTION } from '../interruption/tracker.ts';
+import { effectiveRevision } from '../release/drift.ts';
+import type { ReleaseRecord } from '../release/record.ts';
+import type { Provisioning } from '../slots/provisioning-state.ts';
+import type { OnDemandWish } from '../spec/on-demand.ts';
+import type { Spec } from '../spec/spec.ts';
+import type { IndexOutage } from '../tasks/worker/port.ts';
+import { after, type MonoMs, type WallMs } from '../time.ts';
+import { Calls } from './calls-state.ts';
+import type { BlockedDisruption, IndexWait, Postponement, RollingUpdate, TaskWait } from './drain/disruption-state.ts';
+import { RepairState } from './health/repair-state.ts';
+import { initialWorkloadState, type Target, type WorkloadState } from './health/workload-state.ts';
+import { type OwnTag, type PhaseTag, type TagState, UNWRITTEN_PHASE_TAG, unwrittenTags } from './peers/tag-state.ts';
+import type { RunningTask } from './port.ts';
+import { BatchState } from './release/batch-state.ts';
+import { ReleaseProgress } from './release/release-state.ts';
+import { ReplicaState } from './replicas/replica-state.ts';
+import { ScalingState } from './scaling/scaling-state.ts';
+import { LONG_AGO } from './step.ts';
+import { type NodeTimings, nodeTimings } from './timings.ts';
 
 /** The facts that a node knows about itself when it starts. */
 export interface NodeIdentity {

@@ -1,8 +1,8 @@
 /** One step of a node: the time at which it runs, the effects that it collects, and when the next step is due. */
 
-import type { LogFields, LogLevel } from '../log.js';
-import { after, type Context, type MonoMs, monoMs, NEVER, type Rng, type WallMs } from '../time.js';
-import type { NodeEffect } from './port.js';
+import type { LogFields, LogLevel } from '../log.ts';
+import { after, type Context, type MonoMs, monoMs, NEVER, type Rng, type WallMs } from '../time.ts';
+import type { NodeEffect } from './port.ts';
 
 /** Earlier than any real time. As a due time, it means "as soon as possible". */
 export const LONG_AGO = monoMs(Number.NEGATIVE_INFINITY);

@@ -2,7 +2,7 @@
  * The delays and intervals of a node, in milliseconds. There is one set for each gossip preset: `lan` for deployments,
  * and the faster `local` for rehearsals and tests.
  */
-import type { Spec } from '../spec/spec.js';
+import type { Spec } from '../spec/spec.ts';
 
 const LAN = {
   /**

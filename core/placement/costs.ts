@@ -1,5 +1,5 @@
 /** Costs of a single task on a host, in ms of delay. */
-import { numberArray } from './numbers.js';
+import { numberArray } from './numbers.ts';
 
 /** The default rate of a transfer between two nodes, in MiB/s: 1 Gbit/s, less the overhead of S3. */
 const DEFAULT_MIBPS = 100;

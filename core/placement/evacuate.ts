@@ -1,4 +1,4 @@
-import { MIB } from '../units.js';
+import { MIB } from '../units.ts';
 
 /**
  * Plans what a draining node does with each of its tasks in the remaining time, such as the 120 seconds of a notice:

@@ -8,9 +8,9 @@
  * contains only steps that the sizes permit. The flow takes the place of the Kuhn-Munkres (Hungarian) algorithm, which
  * gives each host only one task.
  */
-import type { Layout } from './layout.js';
-import { firstLeast } from './layout.js';
-import { numberArray } from './numbers.js';
+import type { Layout } from './layout.ts';
+import { firstLeast } from './layout.ts';
+import { numberArray } from './numbers.ts';
 
 /** The maximum number of steps in all searches. After that, tasks are placed only on hosts with room. */
 const BUDGET = 2_500_000;

@@ -3,9 +3,9 @@
  * swaps two, or moves one so that another can replace it. Each step improves the placement, and a budget limits the
  * number of checks.
  */
-import type { Layout } from './layout.js';
-import { firstLeast, largestFirst } from './layout.js';
-import { numberArray } from './numbers.js';
+import type { Layout } from './layout.ts';
+import { firstLeast, largestFirst } from './layout.ts';
+import { numberArray } from './numbers.ts';
 
 /** The maximum number of changes that are checked. */
 const BUDGET = 1_500_000;

@@ -6,17 +6,17 @@
  * assignment problem, which is NP-hard. A minimum-cost flow (flow.ts) and then local search (improve.ts) come close to
  * the optimum. They reach it if each host runs one task and all tasks have a host. That case is the assignment problem,
  * which the Kuhn-Munkres (Hungarian) algorithm solves. This code does not run that algorithm, but finds the same total
- * cost there. test/core/placement/plan.test.ts compares the result with an assignment solver and an exhaustive search.
+ * cost there. core/test/placement/plan.test.ts compares the result with an assignment solver and an exhaustive search.
  */
-import { hash32 } from '../rng.js';
-import { compareText } from '../text/format.js';
-import type { DisplacedWork, WorkHost } from './costs.js';
-import { CROWD_MS, coldData, costsOf, LOAD_MS, loadOf, startsInMs } from './costs.js';
-import { flowIn } from './flow.js';
-import { improve } from './improve.js';
-import { Layout, largestFirst, type Problem, placeInOrder, type Rank } from './layout.js';
+import { hash32 } from '../rng.ts';
+import { compareText } from '../text/format.ts';
+import type { DisplacedWork, WorkHost } from './costs.ts';
+import { CROWD_MS, coldData, costsOf, LOAD_MS, loadOf, startsInMs } from './costs.ts';
+import { flowIn } from './flow.ts';
+import { improve } from './improve.ts';
+import { Layout, largestFirst, type Problem, placeInOrder, type Rank } from './layout.ts';
 
-export type { DisplacedWork, WorkHost } from './costs.js';
+export type { DisplacedWork, WorkHost } from './costs.ts';
 
 /**
  * - minimum-cost: the lowest total of transfer, missing data, load, and crowding

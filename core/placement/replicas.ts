@@ -1,6 +1,6 @@
-import { fits } from '../hardware/resources.js';
-import { compareText } from '../text/format.js';
-import { planPlacement } from './plan.js';
+import { fits } from '../hardware/resources.ts';
+import { compareText } from '../text/format.ts';
+import { planPlacement } from './plan.ts';
 
 /**
  * Assigns the replicas of workloads to nodes. Nodes keep the replicas that they run, and missing ones go to the

@@ -1,9 +1,9 @@
 /** What a session needs of an answer. `ContinuedAnswer` can go on with another engine, and `PassedAnswer` cannot. */
-import type { JsonObject } from '../text/json.js';
-import type { MonoMs } from '../time.js';
-import type { Failure } from './chunks.js';
-import type { Lookup } from './lookups.js';
-import type { AnswerRequest } from './request.js';
+import type { JsonObject } from '../text/json.ts';
+import type { MonoMs } from '../time.ts';
+import type { Failure } from './chunks.ts';
+import type { Lookup } from './lookups.ts';
+import type { AnswerRequest } from './request.ts';
 
 /** The answer needs the reply to a lookup first. */
 export const WAITING = { type: 'waiting' } as const;

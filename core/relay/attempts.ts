@@ -2,7 +2,7 @@
  * Decides when an answer needs another request to an engine. The load balancer selects the engine, also a failed one. So
  * the relay does not close a silent request: it sends others beside it, and the first one with text continues the answer.
  */
-import { after, type MonoMs, monoMs } from '../time.js';
+import { after, type MonoMs, monoMs } from '../time.ts';
 
 /** A request to an engine that is in progress. */
 export interface Attempt {

@@ -1,5 +1,5 @@
 /** The chunks in the stream of an engine, in the format of the OpenAI API. */
-import { isObject, type JsonObject, jsonIn } from '../text/json.js';
+import { isObject, type JsonObject, jsonIn } from '../text/json.ts';
 
 export const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
 

@@ -8,8 +8,8 @@
  * generates them again, so a token counts only when text arrives with it or after it. That need not be all its text. So
  * each decoder starts by finding what the client lacks of the tokens before the cut.
  */
-import { isObject, type JsonObject } from '../text/json.js';
-import type { MonoMs } from '../time.js';
+import { isObject, type JsonObject } from '../text/json.ts';
+import type { MonoMs } from '../time.ts';
 import {
   type Answer,
   type ChunkResult,
@@ -22,18 +22,18 @@ import {
   refused,
   Source,
   WAITING,
-} from './answer.js';
-import { choicesOf, eventOf, hasContent, hasOnlyIds, headOf, textOf, withoutIds } from './chunks.js';
-import { continuationLimit, MAX_CONTEXT_REFUSALS } from './context.js';
-import type { Decoder } from './decoder.js';
-import { EngineDecoder } from './engine-decoder.js';
-import { ENOUGH_TOKENS, type Lookup, Lookups, type Rendering } from './lookups.js';
-import type { ParserTime } from './parser-time.js';
-import { heldBack, isReasoning, PlainDecoder } from './plain-decoder.js';
-import { type AnswerRequest, continuationBody, firstBody, grammarCause, isOfMistral, PATHS } from './request.js';
-import { Stops } from './stops.js';
-import { Transcript } from './transcript.js';
-import { usageOf } from './usage.js';
+} from './answer.ts';
+import { choicesOf, eventOf, hasContent, hasOnlyIds, headOf, textOf, withoutIds } from './chunks.ts';
+import { continuationLimit, MAX_CONTEXT_REFUSALS } from './context.ts';
+import type { Decoder } from './decoder.ts';
+import { EngineDecoder } from './engine-decoder.ts';
+import { ENOUGH_TOKENS, type Lookup, Lookups, type Rendering } from './lookups.ts';
+import type { ParserTime } from './parser-time.ts';
+import { heldBack, isReasoning, PlainDecoder } from './plain-decoder.ts';
+import { type AnswerRequest, continuationBody, firstBody, grammarCause, isOfMistral, PATHS } from './request.ts';
+import { Stops } from './stops.ts';
+import { Transcript } from './transcript.ts';
+import { usageOf } from './usage.ts';
 
 /** What the answers of a relay know about its model. */
 export interface ModelFacts {

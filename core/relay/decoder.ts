@@ -1,6 +1,6 @@
 /** A continuation comes from the completions API, which has no parsers. A decoder turns it into deltas for the client. */
-import type { JsonObject } from '../text/json.js';
-import type { MonoMs } from '../time.js';
+import type { JsonObject } from '../text/json.ts';
+import type { MonoMs } from '../time.ts';
 
 /** Tokens and their text. */
 export interface Piece {

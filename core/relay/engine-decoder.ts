@@ -10,15 +10,15 @@
  * Some parsers, such as `llama3_json`, make only one step for each chunk, and so lose calls in large ones. That is why the
  * engine finally parses an answer with tools as a whole. If that finds more calls, they complete what the client has.
  */
-import { isObject, type JsonObject } from '../text/json.js';
-import { after, type MonoMs, monoMs } from '../time.js';
-import { choicesOf } from './chunks.js';
-import type { Decoder, Piece } from './decoder.js';
-import { Lookup, type Lookups, MS_PER_TOKEN } from './lookups.js';
-import type { ParserTime } from './parser-time.js';
-import { type AnswerRequest, PATHS } from './request.js';
-import { tokensBeforeStop } from './stopped-tokens.js';
-import { Transcript } from './transcript.js';
+import { isObject, type JsonObject } from '../text/json.ts';
+import { after, type MonoMs, monoMs } from '../time.ts';
+import { choicesOf } from './chunks.ts';
+import type { Decoder, Piece } from './decoder.ts';
+import { Lookup, type Lookups, MS_PER_TOKEN } from './lookups.ts';
+import type { ParserTime } from './parser-time.ts';
+import { type AnswerRequest, PATHS } from './request.ts';
+import { tokensBeforeStop } from './stopped-tokens.ts';
+import { Transcript } from './transcript.ts';
 
 const MIN_PAUSE_MS = 100;
 

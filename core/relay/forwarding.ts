@@ -5,12 +5,12 @@
  * Without a stream, a hung engine looks like a busy one. So a request that takes much longer than all recent ones gets a
  * copy, and the first response wins. No request is given up for its duration.
  */
-import { isObject, jsonIn } from '../text/json.js';
-import { after, type MonoMs, monoMs, NEVER } from '../time.js';
-import { MINUTE_MS } from '../units.js';
-import { type Attempts, PATIENCE_MS } from './attempts.js';
-import { isAborted } from './chunks.js';
-import { PATHS } from './request.js';
+import { isObject, jsonIn } from '../text/json.ts';
+import { after, type MonoMs, monoMs, NEVER } from '../time.ts';
+import { MINUTE_MS } from '../units.ts';
+import { type Attempts, PATIENCE_MS } from './attempts.ts';
+import { isAborted } from './chunks.ts';
+import { PATHS } from './request.ts';
 
 /** One copy would not be enough, because the load balancer can pick the hung engine for it, too. */
 const MAX_OPEN = 3;

@@ -1,8 +1,8 @@
 /** Short requests to any engine, which a continuation needs beside its stream. Each has an endpoint of vLLM. */
-import { isObject, type JsonObject } from '../text/json.js';
-import { type MonoMs, monoMs } from '../time.js';
-import { choicesOf } from './chunks.js';
-import { type AnswerRequest, PATHS } from './request.js';
+import { isObject, type JsonObject } from '../text/json.ts';
+import { type MonoMs, monoMs } from '../time.ts';
+import { choicesOf } from './chunks.ts';
+import { type AnswerRequest, PATHS } from './request.ts';
 
 /** The least time after which the host sends a copy of a lookup, because the load balancer can pick a failed engine. */
 export const LOOKUP_MS = 250;

@@ -2,8 +2,8 @@
  * Limits the time that the engines' API servers spend on parsing the continued answers of a relay (engine-decoder.ts).
  * They also serve all other streams, so the answers take turns, and together get a quarter of each healthy engine.
  */
-import { after, type MonoMs, monoMs } from '../time.js';
-import type { Lookup } from './lookups.js';
+import { after, type MonoMs, monoMs } from '../time.ts';
+import type { Lookup } from './lookups.ts';
 
 const SHARE = 0.25;
 /** An answer that waits asks in each tick. One that has not asked for this time is over. */

@@ -3,7 +3,7 @@
  * first text wait, so that another engine can still start the answer. A stream that lacks its end is an error, because
  * clients would take its text for the whole answer.
  */
-import type { JsonObject } from '../text/json.js';
+import type { JsonObject } from '../text/json.ts';
 import {
   type Answer,
   type ChunkResult,
@@ -13,10 +13,10 @@ import {
   NOTHING,
   refused,
   Source,
-} from './answer.js';
-import { ABORTED, choicesOf, eventOf, hasContent, textOf } from './chunks.js';
-import { MAX_CONTEXT_REFUSALS } from './context.js';
-import { type AnswerRequest, PATHS } from './request.js';
+} from './answer.ts';
+import { ABORTED, choicesOf, eventOf, hasContent, textOf } from './chunks.ts';
+import { MAX_CONTEXT_REFUSALS } from './context.ts';
+import { type AnswerRequest, PATHS } from './request.ts';
 
 /** The events of the Responses and Messages APIs that only announce content. */
 const OPENING_TYPES: ReadonlySet<unknown> = new Set([

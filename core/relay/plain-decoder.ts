@@ -2,11 +2,11 @@
  * Decodes a continuation without the engine's parsers: for text completions, for models without parsers, and for engines
  * that do not offer them. It knows one thing about a model, the text that ends its reasoning.
  */
-import type { JsonObject } from '../text/json.js';
-import type { Decoder, Piece } from './decoder.js';
-import { reasoningStartOf } from './lookups.js';
-import { TextMatcher } from './text-matcher.js';
-import type { Transcript } from './transcript.js';
+import type { JsonObject } from '../text/json.ts';
+import type { Decoder, Piece } from './decoder.ts';
+import { reasoningStartOf } from './lookups.ts';
+import { TextMatcher } from './text-matcher.ts';
+import type { Transcript } from './transcript.ts';
 
 export class PlainDecoder implements Decoder {
   isDone = false;

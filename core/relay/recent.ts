@@ -2,8 +2,8 @@
  * What a relay did in the last 15 minutes. The relay may write nothing to AWS, so it reports these figures to the agent of its
  * node. The agent writes them into a tag of the instance, and the reconciler writes the metrics of all relay nodes.
  */
-import type { MonoMs } from '../time.js';
-import { MINUTE_MS } from '../units.js';
+import type { MonoMs } from '../time.ts';
+import { MINUTE_MS } from '../units.ts';
 
 /**
  * The figures in the order of the tag. `refused`: interrupted answers that no other engine could continue. `silenceMs`:

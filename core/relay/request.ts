@@ -4,8 +4,8 @@
  * Another engine can continue an answer exactly if it gets the token IDs of the prompt and of the text so far, so the
  * relay asks for token IDs. It changes nothing that affects the text.
  */
-import { failure, type Result, success } from '../result.js';
-import { isObject, type JsonObject, jsonIn } from '../text/json.js';
+import { failure, type Result, success } from '../result.ts';
+import { isObject, type JsonObject, jsonIn } from '../text/json.ts';
 
 export type AnswerApi = 'chat' | 'completion' | 'responses' | 'messages';
 

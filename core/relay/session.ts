@@ -2,9 +2,9 @@
  * Brings one answer from the engines to its client. The host sends the requests and reports what the engines do. It calls
  * `look` regularly.
  */
-import { isObject, type JsonObject, jsonIn } from '../text/json.js';
-import { after, type MonoMs } from '../time.js';
-import type { Answer, Source } from './answer.js';
+import { isObject, type JsonObject, jsonIn } from '../text/json.ts';
+import { after, type MonoMs } from '../time.ts';
+import type { Answer, Source } from './answer.ts';
 import {
   type Attempt,
   type AttemptLimits,
@@ -20,13 +20,13 @@ import {
   noteQuickTakeover,
   takeCopy,
   takeExtraRequest,
-} from './attempts.js';
-import { errorIn, failureOf, namedEvent } from './chunks.js';
-import { lacksModel, refusedContext } from './context.js';
-import { ContinuedAnswer, type ModelFacts } from './continued-answer.js';
-import type { Lookup } from './lookups.js';
-import { PassedAnswer } from './passed-answer.js';
-import { type AnswerRequest, interruption, PATHS } from './request.js';
+} from './attempts.ts';
+import { errorIn, failureOf, namedEvent } from './chunks.ts';
+import { lacksModel, refusedContext } from './context.ts';
+import { ContinuedAnswer, type ModelFacts } from './continued-answer.ts';
+import type { Lookup } from './lookups.ts';
+import { PassedAnswer } from './passed-answer.ts';
+import { type AnswerRequest, interruption, PATHS } from './request.ts';
 
 /** Why another engine continued an answer. */
 export type ContinuationCause = 'broken' | 'silent';

@@ -3,7 +3,7 @@
  * because the text of an answer can lack its special tokens, as with gpt-oss. Only a token in which the stop string
  * starts is replaced.
  */
-import type { Lookups } from './lookups.js';
+import type { Lookups } from './lookups.ts';
 
 /**
  * Returns undefined while a lookup is open, and null if one has failed.

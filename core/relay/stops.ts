@@ -3,10 +3,10 @@
  * while their text can be the start of a stop string.
  */
 
-import { sumOf } from '../sum.js';
-import type { Decoder, Piece } from './decoder.js';
-import type { AnswerRequest } from './request.js';
-import { TextMatcher } from './text-matcher.js';
+import { sumOf } from '../sum.ts';
+import type { Decoder, Piece } from './decoder.ts';
+import type { AnswerRequest } from './request.ts';
+import { TextMatcher } from './text-matcher.ts';
 
 export class Stops {
   readonly #request: AnswerRequest;

@@ -1,6 +1,6 @@
 /** The text and the tool calls of an answer, as a client assembles them from the deltas of a stream. */
-import { isObject, type JsonObject, jsonIn } from '../text/json.js';
-import { textOf } from './chunks.js';
+import { isObject, type JsonObject, jsonIn } from '../text/json.ts';
+import { textOf } from './chunks.ts';
 
 interface Call {
   id: string;

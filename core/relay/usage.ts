@@ -1,6 +1,6 @@
 /** The token counts of an answer that no single engine has counted. */
-import type { JsonObject } from '../text/json.js';
-import type { DecodedAnswer } from './engine-decoder.js';
+import type { JsonObject } from '../text/json.ts';
+import type { DecodedAnswer } from './engine-decoder.ts';
 
 /**
  * Returns undefined while it waits for a lookup.

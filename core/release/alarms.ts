@@ -14,11 +14,11 @@
  * An alarm keeps its role if it clears, because the former version still serves, and can make it fire again.
  */
 
-import type { AlarmView } from '../cloud/calls.js';
-import { MAX_ALARMS } from '../spec/deployment.js';
-import { failedByOf } from '../stored/release/history.js';
-import { HOUR_MS, MINUTE_MS } from '../units.js';
-import type { Rollout } from './rollout-format.js';
+import type { AlarmView } from '../cloud/calls.ts';
+import { MAX_ALARMS } from '../spec/deployment.ts';
+import { failedByOf } from '../stored/release/history.ts';
+import { HOUR_MS, MINUTE_MS } from '../units.ts';
+import type { Rollout } from './rollout-format.ts';
 
 /**
  * An alarm that fires this soon after a start in an outage is attributed to the outage. An alarm needs several periods,

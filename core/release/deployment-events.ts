@@ -8,15 +8,15 @@
  * A completed deployment still fails if its version is rejected later, and a failed one completes if a later try works.
  * One that a newer deployment overtakes has no result. fallback/deployment-watch.ts stores the state between two looks.
  */
-import type { NodeView } from '../cloud/calls.js';
-import type { ClusterEvent } from '../cloud/fallback-calls.js';
-import { hash32 } from '../rng.js';
-import { isHolder } from '../slots/nodes.js';
-import { isCurrent, isSameVersion, wantedRevision } from '../spec/revision.js';
-import type { Spec } from '../spec/spec.js';
-import { printable } from '../text/printable.js';
-import type { WallMs } from '../time.js';
-import { MINUTE_MS } from '../units.js';
+import type { NodeView } from '../cloud/calls.ts';
+import type { ClusterEvent } from '../cloud/fallback-calls.ts';
+import { hash32 } from '../rng.ts';
+import { isHolder } from '../slots/nodes.ts';
+import { isCurrent, isSameVersion, wantedRevision } from '../spec/revision.ts';
+import type { Spec } from '../spec/spec.ts';
+import { printable } from '../text/printable.ts';
+import type { WallMs } from '../time.ts';
+import { MINUTE_MS } from '../units.ts';
 import {
   isOutdatedNode,
   type NamedVersion,
@@ -24,11 +24,11 @@ import {
   versionOfProof,
   versionOfSpec,
   workloadsOfNode,
-} from './node-versions.js';
-import { formerVersion, hasWorkedBefore, type ReleaseRecord, releaseState, trialText } from './record.js';
-import { rolloutState } from './rollout.js';
-import { lacksTrialNode } from './untried.js';
-import { acceptedVersions, isGood, standingVersion } from './verdicts.js';
+} from './node-versions.ts';
+import { formerVersion, hasWorkedBefore, type ReleaseRecord, releaseState, trialText } from './record.ts';
+import { rolloutState } from './rollout.ts';
+import { lacksTrialNode } from './untried.ts';
+import { acceptedVersions, isGood, standingVersion } from './verdicts.ts';
 
 interface DeployedVersion {
   readonly revision: string;

@@ -16,10 +16,10 @@ import {
   revisionOf,
   withoutImage,
   workloadsDigest,
-} from '../spec/revision.js';
-import type { Spec } from '../spec/spec.js';
-import type { ProvenVersion, ReleaseRecord } from './record.js';
-import { acceptedVersions, isGood, isRejected, judgedVersions } from './verdicts.js';
+} from '../spec/revision.ts';
+import type { Spec } from '../spec/spec.ts';
+import type { ProvenVersion, ReleaseRecord } from './record.ts';
+import { acceptedVersions, isGood, isRejected, judgedVersions } from './verdicts.ts';
 
 interface LaunchedNode extends NodePool {
   readonly templateVersion?: number | null | undefined;

@@ -3,11 +3,11 @@
  * But a later deployment may have removed its files or its permissions, so after a failed start the last accepted version
  * takes its place. If that cannot start either, the cause lies elsewhere, and they take turns.
  */
-import type { Spec } from '../spec/spec.js';
-import { type WallMs, wallMs } from '../time.js';
-import { HOUR_MS } from '../units.js';
-import { isProofOf, type ProvenVersion, type VersionHistory } from './proven-version.js';
-import { deployedVersion, isGood, isRejected, judgedVersions } from './verdicts.js';
+import type { Spec } from '../spec/spec.ts';
+import { type WallMs, wallMs } from '../time.ts';
+import { HOUR_MS } from '../units.ts';
+import { isProofOf, type ProvenVersion, type VersionHistory } from './proven-version.ts';
+import { deployedVersion, isGood, isRejected, judgedVersions } from './verdicts.ts';
 
 /** How long a failed start counts against a version. Its cause may pass, so the version then gets another try. */
 const FAILED_START_MS = HOUR_MS;

@@ -1,10 +1,10 @@
 /** Names versions for users, and tells from a node's tags which one it runs. Events and the dashboard show these names. */
-import type { NodeView } from '../cloud/calls.js';
-import { imagesOf } from '../spec/images.js';
-import { revisionWith, workloadsDigest } from '../spec/revision.js';
-import type { Spec } from '../spec/spec.js';
-import { isMachineCurrent } from './drift.js';
-import { type ProvenVersion, type ReleaseRecord, workloadsOf } from './record.js';
+import type { NodeView } from '../cloud/calls.ts';
+import { imagesOf } from '../spec/images.ts';
+import { revisionWith, workloadsDigest } from '../spec/revision.ts';
+import type { Spec } from '../spec/spec.ts';
+import { isMachineCurrent } from './drift.ts';
+import { type ProvenVersion, type ReleaseRecord, workloadsOf } from './record.ts';
 
 /** A version as events describe it, so the field names are part of their format. */
 export interface NamedVersion {

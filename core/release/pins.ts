@@ -5,15 +5,15 @@
  * A node that runs something else, mostly because the recorded image was deleted, adds that as a substitute. It is
  * reported to the operator, but it is not part of the node's revision, so it starts no rollout.
  */
-import { imagesOf, type WorkloadImage } from '../spec/images.js';
-import { digestOf, isTemplateCurrent, workloadsDigest } from '../spec/revision.js';
-import type { Spec } from '../spec/spec.js';
-import { several } from '../text/format.js';
-import { printable } from '../text/printable.js';
-import type { Pins, VersionPins } from './proven-version.js';
-import { isProofOf, type ProvenVersion, type ReleaseRecord, releaseState, workloadsOf } from './record.js';
-import { isRejected, judgedVersions } from './verdicts.js';
-import { hasTemplate, type LaunchTags } from './versions.js';
+import { imagesOf, type WorkloadImage } from '../spec/images.ts';
+import { digestOf, isTemplateCurrent, workloadsDigest } from '../spec/revision.ts';
+import type { Spec } from '../spec/spec.ts';
+import { several } from '../text/format.ts';
+import { printable } from '../text/printable.ts';
+import type { Pins, VersionPins } from './proven-version.ts';
+import { isProofOf, type ProvenVersion, type ReleaseRecord, releaseState, workloadsOf } from './record.ts';
+import { isRejected, judgedVersions } from './verdicts.ts';
+import { hasTemplate, type LaunchTags } from './versions.ts';
 
 /** @param name that of a workload, or of a sidecar as `workload.sidecar` */
 export const pinKey = (subject: 'image' | 'model', name: string): string => `${subject}:${name}`;

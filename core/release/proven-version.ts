@@ -1,10 +1,10 @@
 /** The part of the release record (record.ts) that lists the versions which have passed their trial. */
-import { type Field, optional, read } from '../spec/field.js';
-import { hasPool, isCurrent, rememberDigest } from '../spec/revision.js';
-import { LAUNCH, POOL, type PoolSpec, type RootVolumeSpec, type Spec } from '../spec/spec.js';
-import { readWorkload } from '../spec/workloads.js';
-import type { WallMs } from '../time.js';
-import { name, specVersion, time } from './rollout-format.js';
+import { type Field, optional, read } from '../spec/field.ts';
+import { hasPool, isCurrent, rememberDigest } from '../spec/revision.ts';
+import { LAUNCH, POOL, type PoolSpec, type RootVolumeSpec, type Spec } from '../spec/spec.ts';
+import { readWorkload } from '../spec/workloads.ts';
+import type { WallMs } from '../time.ts';
+import { name, specVersion, time } from './rollout-format.ts';
 
 /** The judgment on a version that has passed its trial. verdicts.ts explains the values. */
 export type Verdict = 'baking' | 'good' | 'failed' | 'rolled-back';

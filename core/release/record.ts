@@ -6,19 +6,19 @@
  * The record also lists the zones that an operator avoids, because every launch consults it and no deployment overwrites
  * it. `synkti avoid-zone` writes that list, on the same condition.
  */
-import { cachedForLast } from '../cached.js';
-import { FORMAT } from '../formats.js';
-import type { Result } from '../result.js';
-import { deployedSpecVersion } from '../spec/commands.js';
-import { type Field, optional, orNull, read } from '../spec/field.js';
-import { isCurrent } from '../spec/revision.js';
-import { POOL, type Spec } from '../spec/spec.js';
-import type { WallMs } from '../time.js';
-import { fallbackCandidates } from './fallback.js';
-import { isProofOf, type ProvenVersion, readProvenVersion, type VersionHistory } from './proven-version.js';
-import { alarms, line, name, type Rollout, readRollout, specVersion, time } from './rollout-format.js';
+import { cachedForLast } from '../cached.ts';
+import { FORMAT } from '../formats.ts';
+import type { Result } from '../result.ts';
+import { deployedSpecVersion } from '../spec/commands.ts';
+import { type Field, optional, orNull, read } from '../spec/field.ts';
+import { isCurrent } from '../spec/revision.ts';
+import { POOL, type Spec } from '../spec/spec.ts';
+import type { WallMs } from '../time.ts';
+import { fallbackCandidates } from './fallback.ts';
+import { isProofOf, type ProvenVersion, readProvenVersion, type VersionHistory } from './proven-version.ts';
+import { alarms, line, name, type Rollout, readRollout, specVersion, time } from './rollout-format.ts';
 
-export { isProofOf, type ProvenVersion, type Subnet, workloadsOf } from './proven-version.js';
+export { isProofOf, type ProvenVersion, type Subnet, workloadsOf } from './proven-version.ts';
 
 /** The key is in the folder of the slot records, which have the same writers and readers. */
 export const RELEASE_KEY = 'slots/release.json';

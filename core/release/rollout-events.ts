@@ -1,13 +1,13 @@
 /** The transitions between the states of a rollout (rollout.ts). No other file changes a rollout. */
-import type { AlarmView } from '../cloud/calls.js';
-import { mustExist } from '../invariant.js';
-import { isCurrent, wantedRevision } from '../spec/revision.js';
-import type { Spec } from '../spec/spec.js';
-import { type WallMs, wallMs } from '../time.js';
-import { type AlarmLists, failuresByAlarms } from './alarms.js';
-import { isProofOf, type ProvenVersion, type ReleaseRecord, type Trial } from './record.js';
-import { currentRollout } from './rollout.js';
-import type { NodeFailure, Rollout } from './rollout-format.js';
+import type { AlarmView } from '../cloud/calls.ts';
+import { mustExist } from '../invariant.ts';
+import { isCurrent, wantedRevision } from '../spec/revision.ts';
+import type { Spec } from '../spec/spec.ts';
+import { type WallMs, wallMs } from '../time.ts';
+import { type AlarmLists, failuresByAlarms } from './alarms.ts';
+import { isProofOf, type ProvenVersion, type ReleaseRecord, type Trial } from './record.ts';
+import { currentRollout } from './rollout.ts';
+import type { NodeFailure, Rollout } from './rollout-format.ts';
 import {
   deployedVersion,
   isRejected,
@@ -15,7 +15,7 @@ import {
   standingVersion,
   unstoredVerdicts,
   withVerdicts,
-} from './verdicts.js';
+} from './verdicts.ts';
 
 export interface RolloutStart {
   readonly type: 'started';

@@ -1,8 +1,8 @@
 /** The part of the release record that follows a version after its proof: see rollout.ts. */
-import { alarmName, MAX_ALARMS } from '../spec/deployment.js';
-import { type Field, optional, type ReadBy, type Readers } from '../spec/field.js';
-import { POOL } from '../spec/spec.js';
-import { type WallMs, wallMs } from '../time.js';
+import { alarmName, MAX_ALARMS } from '../spec/deployment.ts';
+import { type Field, optional, type ReadBy, type Readers } from '../spec/field.ts';
+import { POOL } from '../spec/spec.ts';
+import { type WallMs, wallMs } from '../time.ts';
 
 /** Maximum length of a reason, a check, and a line of the log. */
 export const MAX_LINE_LENGTH = 500;

@@ -14,14 +14,14 @@
  * (node/release/rollout-watch.ts), and deployments and the command line only read.
  */
 
-import { alarmsOf, isWatched } from '../spec/deployment.js';
-import { isCurrent, isSameVersion } from '../spec/revision.js';
-import { runsOnlyTasks, type Spec } from '../spec/spec.js';
-import { after, type WallMs } from '../time.js';
-import { hasOnlyNewImage } from './drift.js';
-import { isProofOf, type ReleaseRecord, releaseState } from './record.js';
-import type { Rollout, RolloutResult } from './rollout-format.js';
-import { deployedVersion, isRejected, judgedVersions, rejectedVersion, standingVersion } from './verdicts.js';
+import { alarmsOf, isWatched } from '../spec/deployment.ts';
+import { isCurrent, isSameVersion } from '../spec/revision.ts';
+import { runsOnlyTasks, type Spec } from '../spec/spec.ts';
+import { after, type WallMs } from '../time.ts';
+import { hasOnlyNewImage } from './drift.ts';
+import { isProofOf, type ReleaseRecord, releaseState } from './record.ts';
+import type { Rollout, RolloutResult } from './rollout-format.ts';
+import { deployedVersion, isRejected, judgedVersions, rejectedVersion, standingVersion } from './verdicts.ts';
 
 /**
  * Returns the rollout of the spec's version, whether it has ended or not. It is null if the spec has no bake time or

@@ -2,10 +2,10 @@
  * A deployment can add a subnet in which no node works. Its update still completes in the other zones, so the release
  * record remembers that subnet for the operator, until a node serves there.
  */
-import type { Spec } from '../spec/spec.js';
-import type { ReleaseRecord, Subnet } from './record.js';
-import { acceptedVersions } from './verdicts.js';
-import { subnetsOf } from './versions.js';
+import type { Spec } from '../spec/spec.ts';
+import type { ReleaseRecord, Subnet } from './record.ts';
+import { acceptedVersions } from './verdicts.ts';
+import { subnetsOf } from './versions.ts';
 
 /** Returns the subnets that the spec did not have when one of the last two versions proved itself. */
 export function addedSubnets({ launch }: Spec, record: ReleaseRecord | null): readonly Subnet[] {

@@ -1,7 +1,7 @@
 /** How many slots may have an additional node at once, in an update and in a return to spot. */
-import { catalogOf, sizeOfSlot } from '../sizes/node-sizes.js';
-import { type Spec, slotsOf } from '../spec/spec.js';
-import { sum } from '../sum.js';
+import { catalogOf, sizeOfSlot } from '../sizes/node-sizes.ts';
+import { type Spec, slotsOf } from '../spec/spec.ts';
+import { sum } from '../sum.ts';
 
 /** The most nodes that are down and get replaced at once. EC2 throttles larger bursts of launches. */
 export const MAX_TOGETHER = 50;

@@ -1,8 +1,8 @@
 /** Says when a deployment must not succeed without a trial. fallback/proof-wait.ts enforces that. */
-import { runsOnlyTasks, type Spec } from '../spec/spec.js';
-import type { WallMs } from '../time.js';
-import { hasOnlyNewImage } from './drift.js';
-import { isProofOf, type ReleaseRecord, releaseState } from './record.js';
+import { runsOnlyTasks, type Spec } from '../spec/spec.ts';
+import type { WallMs } from '../time.ts';
+import { hasOnlyNewImage } from './drift.ts';
+import { isProofOf, type ReleaseRecord, releaseState } from './record.ts';
 
 /** True if the success of the deployment would take the permissions of a version that works, for one that never has. */
 export function mustBeTried(spec: Spec, record: ReleaseRecord | null): boolean {

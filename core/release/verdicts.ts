@@ -10,13 +10,13 @@
  * A rejected version that is deployed again is judged like a new one.
  */
 
-import { cached } from '../cached.js';
-import { isWatched } from '../spec/deployment.js';
-import { isSameVersion } from '../spec/revision.js';
-import type { Spec } from '../spec/spec.js';
-import { withVerdict } from '../stored/release/history.js';
-import type { WallMs } from '../time.js';
-import { isProofOf, type ProvenVersion, type Verdict, type VersionHistory } from './proven-version.js';
+import { cached } from '../cached.ts';
+import { isWatched } from '../spec/deployment.ts';
+import { isSameVersion } from '../spec/revision.ts';
+import type { Spec } from '../spec/spec.ts';
+import { withVerdict } from '../stored/release/history.ts';
+import type { WallMs } from '../time.ts';
+import { isProofOf, type ProvenVersion, type Verdict, type VersionHistory } from './proven-version.ts';
 
 /** The record keeps this many versions, and also the newest good one. */
 const MAX_VERSIONS = 6;

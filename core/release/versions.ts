@@ -6,10 +6,10 @@
  *
  * A service that starts from zero has no node to protect, and tries the spec's version first.
  */
-import type { NodeView } from '../cloud/calls.js';
-import type { SlotLaunch } from '../cloud/slot-generation.js';
-import { failedBoots, failedStarts, isHolder } from '../slots/nodes.js';
-import { deployedSpecVersion } from '../spec/commands.js';
+import type { NodeView } from '../cloud/calls.ts';
+import type { SlotLaunch } from '../cloud/slot-generation.ts';
+import { failedBoots, failedStarts, isHolder } from '../slots/nodes.ts';
+import { deployedSpecVersion } from '../spec/commands.ts';
 import {
   digestOf,
   hasPool,
@@ -19,8 +19,8 @@ import {
   type Origin,
   withoutImage,
   workloadsDigest,
-} from '../spec/revision.js';
-import type { LaunchSpec, PoolSpec, Spec } from '../spec/spec.js';
+} from '../spec/revision.ts';
+import type { LaunchSpec, PoolSpec, Spec } from '../spec/spec.ts';
 import {
   formerVersion,
   isProofOf,
@@ -29,8 +29,8 @@ import {
   releaseState,
   type Subnet,
   workloadsOf,
-} from './record.js';
-import { acceptedVersions } from './verdicts.js';
+} from './record.ts';
+import { acceptedVersions } from './verdicts.ts';
 
 /**
  * Returns the spec for the launch of a node that replaces a lost one or fills a new slot. It has the template of the

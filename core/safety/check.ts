@@ -1,6 +1,6 @@
-import { fits } from '../hardware/resources.js';
-import { planPlacement } from '../placement/plan.js';
-import type { PolicySpec } from '../spec/spec.js';
+import { fits } from '../hardware/resources.ts';
+import { planPlacement } from '../placement/plan.ts';
+import type { PolicySpec } from '../spec/spec.ts';
 
 /**
  * The safety check simulates a voluntary disruption on the known state of the cluster. The disruption is safe if all of

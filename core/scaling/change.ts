@@ -1,9 +1,9 @@
 /** Collects the slots that one step of the sizer removes, closes, and adds, and keeps them within the limits. */
-import { holds } from '../sizes/fit.js';
-import { cheapestSize, fewestVCpus, type NodeSize } from '../sizes/node-sizes.js';
-import { type Layout, type SlotBin, vCpusOfSlot } from './layout.js';
-import { type Allowance, Bin, type Item, largestFirst, type Packer, vCpusFor } from './packing.js';
-import type { SizeLimit } from './size.js';
+import { holds } from '../sizes/fit.ts';
+import { cheapestSize, fewestVCpus, type NodeSize } from '../sizes/node-sizes.ts';
+import { type Layout, type SlotBin, vCpusOfSlot } from './layout.ts';
+import { type Allowance, Bin, type Item, largestFirst, type Packer, vCpusFor } from './packing.ts';
+import type { SizeLimit } from './size.ts';
 
 /** Checks whether none of these slots could hold the task, even without its other tasks. */
 export const fitsNoSlot = ({ need }: Item, slots: readonly SlotBin[]): boolean =>

@@ -1,7 +1,7 @@
-import type { Resources } from '../hardware/resources.js';
-import type { Offer } from '../sizes/fit.js';
-import type { MonoMs } from '../time.js';
-import { MINUTE_MS } from '../units.js';
+import type { Resources } from '../hardware/resources.ts';
+import type { Offer } from '../sizes/fit.ts';
+import type { MonoMs } from '../time.ts';
+import { MINUTE_MS } from '../units.ts';
 
 /** What a task needs, and what is known about its length: see short-tasks.ts and oversized.ts. */
 export interface Need extends Resources {

@@ -1,13 +1,13 @@
 /** Tells the sizer how the launches for its empty slots fare, from their slot records. */
-import type { SlotRecord } from '../cloud/calls.js';
-import { type Catalog, catalogOf, cheapestSize, isSameSize, sizeOfSlot } from '../sizes/node-sizes.js';
-import { BOOT_FAILURE, finalRefusal } from '../slots/refusal.js';
-import type { RefusedSize } from '../spec/obstacles.js';
-import { type Spec, slotsOf } from '../spec/spec.js';
-import type { WallMs } from '../time.js';
-import type { LiveNode } from './layout.js';
-import { findRefusal, mergeRefusals } from './refused-sizes.js';
-import { withSlots } from './size.js';
+import type { SlotRecord } from '../cloud/calls.ts';
+import { type Catalog, catalogOf, cheapestSize, isSameSize, sizeOfSlot } from '../sizes/node-sizes.ts';
+import { BOOT_FAILURE, finalRefusal } from '../slots/refusal.ts';
+import type { RefusedSize } from '../spec/obstacles.ts';
+import { type Spec, slotsOf } from '../spec/spec.ts';
+import type { WallMs } from '../time.ts';
+import type { LiveNode } from './layout.ts';
+import { findRefusal, mergeRefusals } from './refused-sizes.ts';
+import { withSlots } from './size.ts';
 
 export interface EmptySlots {
   readonly wallMs: WallMs;

@@ -3,9 +3,9 @@
  * the nodes of a short burst would cost more while they wait than while they work.
  */
 
-import type { NodeSize } from '../sizes/node-sizes.js';
-import { MINUTE_MS, SECOND_MS } from '../units.js';
-import { billOf } from './packing.js';
+import type { NodeSize } from '../sizes/node-sizes.ts';
+import { MINUTE_MS, SECOND_MS } from '../units.ts';
+import { billOf } from './packing.ts';
 
 /** The idle nodes of a cluster may together cost as much as a node of this price does in the cooldown. It has 2 vCPUs. */
 const IDLE_PRICE = 0.12;

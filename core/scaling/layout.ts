@@ -1,11 +1,11 @@
 /** Describes each slot of a cluster as a bin with the tasks that run in it, for the sizer. */
-import type { LaunchedNode } from '../sizes/fit.js';
-import { needsGpu } from '../sizes/gpus.js';
-import { effectivePrice, type NodeSize, sizeOfNode, sizeOfSlot } from '../sizes/node-sizes.js';
-import { baseSlots } from '../spec/on-demand.js';
-import { type Spec, slotsOf } from '../spec/spec.js';
-import type { TaskDemand } from './demand.js';
-import { Bin, type Item, largestFirst, type Packer } from './packing.js';
+import type { LaunchedNode } from '../sizes/fit.ts';
+import { needsGpu } from '../sizes/gpus.ts';
+import { effectivePrice, type NodeSize, sizeOfNode, sizeOfSlot } from '../sizes/node-sizes.ts';
+import { baseSlots } from '../spec/on-demand.ts';
+import { type Spec, slotsOf } from '../spec/spec.ts';
+import type { TaskDemand } from './demand.ts';
+import { Bin, type Item, largestFirst, type Packer } from './packing.ts';
 
 export interface LiveNode extends LaunchedNode {
   readonly id: string;

@@ -2,11 +2,11 @@
  * The measured load, for readers without access to the agents. The deciding node writes the mean of all nodes into a tag
  * of its instance, such as `cpu=45 requests=80.5`. It writes only if the load has changed, because this is an AWS call.
  */
-import type { NodeView } from '../cloud/calls.js';
-import { loadFromTag } from '../cloud/tags.js';
-import { isLiveNode } from '../slots/nodes.js';
-import type { MeasuredLoad, ScalingTarget } from '../spec/spec.js';
-import { isQueue, knownLoads, type ScalerView, totalOf } from './scaler.js';
+import type { NodeView } from '../cloud/calls.ts';
+import { loadFromTag } from '../cloud/tags.ts';
+import { isLiveNode } from '../slots/nodes.ts';
+import type { MeasuredLoad, ScalingTarget } from '../spec/spec.ts';
+import { isQueue, knownLoads, type ScalerView, totalOf } from './scaler.ts';
 
 /** The share of a new measurement in the mean, because single measurements vary. */
 const NEW_SHARE = 0.1;

@@ -5,10 +5,10 @@
  * the other. A node with GPUs is always oversized for such a task if one without GPUs would do, because its own
  * tasks may end much sooner. Where no smaller node can be had, the sizer exempts the slot.
  */
-import type { Resources } from '../hardware/resources.js';
-import { holds, type LaunchedNode, type Offer, without } from '../sizes/fit.js';
-import { type Catalog, catalogOf, effectivePrice, sizeOfNode, sizeOfSlot } from '../sizes/node-sizes.js';
-import type { Spec } from '../spec/spec.js';
+import type { Resources } from '../hardware/resources.ts';
+import { holds, type LaunchedNode, type Offer, without } from '../sizes/fit.ts';
+import { type Catalog, catalogOf, effectivePrice, sizeOfNode, sizeOfSlot } from '../sizes/node-sizes.ts';
+import type { Spec } from '../spec/spec.ts';
 
 /** The next smaller size of a family costs half as much, and a little more in a family with more memory. */
 const ABOUT_HALF = 0.6;

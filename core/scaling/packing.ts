@@ -3,10 +3,10 @@
  * nodes fill as planned without being told to.
  */
 
-import { isKnown } from '../hardware/instance-sizes.js';
-import type { Resources } from '../hardware/resources.js';
-import { holds, type Offer, rarity, shareOf, without } from '../sizes/fit.js';
-import { needsGpu } from '../sizes/gpus.js';
+import { isKnown } from '../hardware/instance-sizes.ts';
+import type { Resources } from '../hardware/resources.ts';
+import { holds, type Offer, rarity, shareOf, without } from '../sizes/fit.ts';
+import { needsGpu } from '../sizes/gpus.ts';
 import {
   type Catalog,
   DISK_PRICE_PER_GIB,
@@ -15,9 +15,9 @@ import {
   sizeMeeting,
   sizesHolding,
   sparesGpus,
-} from '../sizes/node-sizes.js';
-import { sumOf } from '../sum.js';
-import type { Need } from './demand.js';
+} from '../sizes/node-sizes.ts';
+import { sumOf } from '../sum.ts';
+import type { Need } from './demand.ts';
 
 export interface Item {
   readonly need: Need;

@@ -4,17 +4,17 @@
  * deciding node, for the reconciler, and for `synkti status`.
  */
 
-import type { LaunchRefusal } from '../cloud/calls.js';
-import { type InstanceSize, isKnown } from '../hardware/instance-sizes.js';
-import { unmetRequest } from '../hardware/resources.js';
-import { isSameSize, MAX_PRICE, mayStandIn, type NodeSize } from '../sizes/node-sizes.js';
-import { isSpotQuota } from '../slots/refusal.js';
-import type { RefusedSize } from '../spec/obstacles.js';
-import { DISTRUST_MS } from '../spec/obstacles.js';
-import type { Spec } from '../spec/spec.js';
-import type { WallMs } from '../time.js';
-import { MINUTE_MS } from '../units.js';
-import type { Bin, Packer } from './packing.js';
+import type { LaunchRefusal } from '../cloud/calls.ts';
+import { type InstanceSize, isKnown } from '../hardware/instance-sizes.ts';
+import { unmetRequest } from '../hardware/resources.ts';
+import { isSameSize, MAX_PRICE, mayStandIn, type NodeSize } from '../sizes/node-sizes.ts';
+import { isSpotQuota } from '../slots/refusal.ts';
+import type { RefusedSize } from '../spec/obstacles.ts';
+import { DISTRUST_MS } from '../spec/obstacles.ts';
+import type { Spec } from '../spec/spec.ts';
+import type { WallMs } from '../time.ts';
+import { MINUTE_MS } from '../units.ts';
+import type { Bin, Packer } from './packing.ts';
 
 /** For this long after a refusal, tasks get other sizes. A higher value notices the end of a shortage later. */
 export const AVOID_MS = 5 * MINUTE_MS;

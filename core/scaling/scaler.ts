@@ -1,6 +1,6 @@
-import { localTime } from '../local-time.js';
-import type { ScalingMetric, ScalingSpec, ScalingTarget, SizeCause, SizeReason } from '../spec/spec.js';
-import type { Context, MonoMs, WallMs } from '../time.js';
+import { localTime } from '../local-time.ts';
+import type { ScalingMetric, ScalingSpec, ScalingTarget, SizeCause, SizeReason } from '../spec/spec.ts';
+import type { Context, MonoMs, WallMs } from '../time.ts';
 
 /**
  * Decides the number of slots from the load of the nodes, by target tracking. The cluster grows when the load was
@@ -26,7 +26,7 @@ export interface ScalerView {
 }
 
 /** The memory of the node that decides. A new one shrinks the cluster only after the cooldown. */
-interface Scaler {
+export interface Scaler {
   sinceMs: MonoMs | null;
   /** The last scale-out. */
   grownMs: MonoMs | null;

@@ -1,7 +1,7 @@
 /** Short tasks take turns, so that each new node works for about as long as it is paid for to boot and to leave. */
-import { SECOND_MS } from '../units.js';
-import { MAX_PLANNED_TASKS, PAYBACK_MS } from './demand.js';
-import { type Item, needKey } from './packing.js';
+import { SECOND_MS } from '../units.ts';
+import { MAX_PLANNED_TASKS, PAYBACK_MS } from './demand.ts';
+import { type Item, needKey } from './packing.ts';
 
 /** A task occupies its place for this long in addition to its work, for its claim, its start, and its uploads. */
 const TURNOVER_MS = 5 * SECOND_MS;

@@ -4,11 +4,11 @@
  * writers cannot overwrite each other, and no node can exceed the limits of the spec.
  */
 
-import { FORMAT } from '../formats.js';
-import type { InstanceSize } from '../hardware/instance-sizes.js';
-import type { Result } from '../result.js';
-import { type Field, optional, read } from '../spec/field.js';
-import type { CriuFailure, RefusalCause, RefusedSize } from '../spec/obstacles.js';
+import { FORMAT } from '../formats.ts';
+import type { InstanceSize } from '../hardware/instance-sizes.ts';
+import type { Result } from '../result.ts';
+import { type Field, optional, read } from '../spec/field.ts';
+import type { CriuFailure, RefusalCause, RefusedSize } from '../spec/obstacles.ts';
 import {
   type KeptNode,
   SCALING_METRICS,
@@ -17,8 +17,8 @@ import {
   type SizeChange,
   type Spec,
   slotsOf,
-} from '../spec/spec.js';
-import { type WallMs, wallMs } from '../time.js';
+} from '../spec/spec.ts';
+import { type WallMs, wallMs } from '../time.ts';
 
 /** The key is in the folder of the slot records, which have the same writers. */
 export const SIZE_KEY = 'slots/size.json';

@@ -3,11 +3,11 @@
  * break a promise that it does not know. So the promises are checked here, whichever pass has acted. A broken one is a
  * bug: tests fail, and a node logs it and corrects the draft.
  */
-import { invariant } from '../invariant.js';
-import { cheapestSize } from '../sizes/node-sizes.js';
-import { sum } from '../sum.js';
-import { vCpusOfSlot } from './layout.js';
-import type { Draft } from './sizer-draft.js';
+import { invariant } from '../invariant.ts';
+import { cheapestSize } from '../sizes/node-sizes.ts';
+import { sum } from '../sum.ts';
+import { vCpusOfSlot } from './layout.ts';
+import type { Draft } from './sizer-draft.ts';
 
 export function checkDraft(draft: Draft): void {
   const { view, slots, change, limits, packers } = draft;

@@ -1,16 +1,16 @@
 /** What the passes of the sizer (sizer.ts) know, and the draft of a plan that they change. */
-import { fits } from '../hardware/resources.js';
-import { type Catalog, mostVCpusOfNode, scaledTasks } from '../sizes/node-sizes.js';
-import { DISTRUST_MS } from '../spec/obstacles.js';
-import { runsOnlyTasks, type Spec } from '../spec/spec.js';
-import { type MonoMs, NEVER, wallMs } from '../time.js';
-import { Change, fitsNoSlot, type Limits, type Packers } from './change.js';
-import { CLOSING_MS, type TaskDemand } from './demand.js';
-import { type EmptySlots, hasRecentLaunch, type Refusals, withoutRefusedSlots } from './empty-slots.js';
-import { hasImmovableTasks, type LiveNode, layOut, type SlotBin } from './layout.js';
-import { type Item, largestFirst, Packer } from './packing.js';
-import { AVOID_MS, avoidingRefused, withoutSpotRefusals } from './refused-sizes.js';
-import type { SizeLimit } from './size.js';
+import { fits } from '../hardware/resources.ts';
+import { type Catalog, mostVCpusOfNode, scaledTasks } from '../sizes/node-sizes.ts';
+import { DISTRUST_MS } from '../spec/obstacles.ts';
+import { runsOnlyTasks, type Spec } from '../spec/spec.ts';
+import { type MonoMs, NEVER, wallMs } from '../time.ts';
+import { Change, fitsNoSlot, type Limits, type Packers } from './change.ts';
+import { CLOSING_MS, type TaskDemand } from './demand.ts';
+import { type EmptySlots, hasRecentLaunch, type Refusals, withoutRefusedSlots } from './empty-slots.ts';
+import { hasImmovableTasks, type LiveNode, layOut, type SlotBin } from './layout.ts';
+import { type Item, largestFirst, Packer } from './packing.ts';
+import { AVOID_MS, avoidingRefused, withoutSpotRefusals } from './refused-sizes.ts';
+import type { SizeLimit } from './size.ts';
 
 export interface SizerView {
   /** The spec with the current slots. */

@@ -1,12 +1,12 @@
 /** The passes of the sizer (sizer.ts) that add slots. */
-import { fits } from '../hardware/resources.js';
-import { sumOf } from '../sum.js';
-import { MINUTE_MS } from '../units.js';
-import { hasRecentLaunch } from './empty-slots.js';
-import { type SlotBin, vCpusOfSlot } from './layout.js';
-import type { Item } from './packing.js';
-import { type Draft, followsOnlyTasks } from './sizer-draft.js';
-import { substituteSizes } from './substitutes.js';
+import { fits } from '../hardware/resources.ts';
+import { sumOf } from '../sum.ts';
+import { MINUTE_MS } from '../units.ts';
+import { hasRecentLaunch } from './empty-slots.ts';
+import { type SlotBin, vCpusOfSlot } from './layout.ts';
+import type { Item } from './packing.ts';
+import { type Draft, followsOnlyTasks } from './sizer-draft.ts';
+import { substituteSizes } from './substitutes.ts';
 
 /** The free room of a node with at most this share of the cluster's vCPUs is not worth any caution. */
 const SMALL_SHARE = 1 / 16;

@@ -1,14 +1,14 @@
 /** The parts of the sizer (sizer.ts) for tasks that require On-Demand nodes, or whose deadlines call for them. */
 
-import { holds } from '../sizes/fit.js';
-import { withOnDemand } from '../sizes/node-sizes.js';
-import { allowedOnDemandSlots } from '../spec/on-demand.js';
-import { slotsOf } from '../spec/spec.js';
-import type { Change } from './change.js';
-import { fitsNoSlot } from './change.js';
-import type { SlotBin } from './layout.js';
-import type { Bin, Item } from './packing.js';
-import type { Draft } from './sizer-draft.js';
+import { holds } from '../sizes/fit.ts';
+import { withOnDemand } from '../sizes/node-sizes.ts';
+import { allowedOnDemandSlots } from '../spec/on-demand.ts';
+import { slotsOf } from '../spec/spec.ts';
+import type { Change } from './change.ts';
+import { fitsNoSlot } from './change.ts';
+import type { SlotBin } from './layout.ts';
+import type { Bin, Item } from './packing.ts';
+import type { Draft } from './sizer-draft.ts';
 
 const requiresOnDemand = ({ need }: Item): boolean => need.onDemand === true;
 

@@ -1,13 +1,13 @@
 /** The passes of the sizer (sizer.ts) that plan the waiting tasks for the nodes that run or are being launched. */
 
-import type { Catalog } from '../sizes/node-sizes.js';
-import { runsOnlyTasks } from '../spec/spec.js';
-import { hasImmovableTasks, type LiveNode, priceToKeep, type SlotBin } from './layout.js';
-import { fitInOne, smallerSizes } from './oversized.js';
-import { type Item, largestFirst } from './packing.js';
-import { withoutFollowers } from './short-tasks.js';
-import { type Draft, since } from './sizer-draft.js';
-import { isCheaperElsewhere } from './sizer-removal.js';
+import type { Catalog } from '../sizes/node-sizes.ts';
+import { runsOnlyTasks } from '../spec/spec.ts';
+import { hasImmovableTasks, type LiveNode, priceToKeep, type SlotBin } from './layout.ts';
+import { fitInOne, smallerSizes } from './oversized.ts';
+import { type Item, largestFirst } from './packing.ts';
+import { withoutFollowers } from './short-tasks.ts';
+import { type Draft, since } from './sizer-draft.ts';
+import { isCheaperElsewhere } from './sizer-removal.ts';
 
 /**
  * Finds the slots whose replacement has been idle for the cooldown, while the old node waits for tasks that cannot move.

@@ -1,13 +1,13 @@
 /** The passes of the sizer (sizer.ts) that give up slots. */
 
-import { fewestVCpus, isSameSize, plainSize, typesOfSlot, WORTH_MOVING } from '../sizes/node-sizes.js';
-import { DISTRUST_MS } from '../spec/obstacles.js';
-import { runsOnlyTasks, slotsOf } from '../spec/spec.js';
-import { defaultIdleMs } from './idle-time.js';
-import { hasImmovableTasks, priceToKeep, type SlotBin } from './layout.js';
-import { type Bin, billOf, billOfAll, type Item, largestFirst, type Packer } from './packing.js';
-import { areNodesAlike, type Draft, type SizerView, since } from './sizer-draft.js';
-import { vacantBaseSlots } from './slot-plan.js';
+import { fewestVCpus, isSameSize, plainSize, typesOfSlot, WORTH_MOVING } from '../sizes/node-sizes.ts';
+import { DISTRUST_MS } from '../spec/obstacles.ts';
+import { runsOnlyTasks, slotsOf } from '../spec/spec.ts';
+import { defaultIdleMs } from './idle-time.ts';
+import { hasImmovableTasks, priceToKeep, type SlotBin } from './layout.ts';
+import { type Bin, billOf, billOfAll, type Item, largestFirst, type Packer } from './packing.ts';
+import { areNodesAlike, type Draft, type SizerView, since } from './sizer-draft.ts';
+import { vacantBaseSlots } from './slot-plan.ts';
 
 /** A slot is unneeded if its tasks would fit into the other slots, and into new nodes that cost much less. */
 export function findUnneededSlots(draft: Draft): void {

@@ -1,13 +1,13 @@
 /** The terms within which the sizer plans. The deciding node and the reconciler derive them in the same way. */
 
-import type { Resources } from '../hardware/resources.js';
-import type { ReleaseRecord } from '../release/record.js';
-import { provenSpec } from '../release/versions.js';
-import { type Catalog, catalogOf, sizesHolding } from '../sizes/node-sizes.js';
-import { isPaused, type Spec } from '../spec/spec.js';
-import type { WallMs } from '../time.js';
-import { slotRange } from './scaler.js';
-import type { SizerView } from './sizer-draft.js';
+import type { Resources } from '../hardware/resources.ts';
+import type { ReleaseRecord } from '../release/record.ts';
+import { provenSpec } from '../release/versions.ts';
+import { type Catalog, catalogOf, sizesHolding } from '../sizes/node-sizes.ts';
+import { isPaused, type Spec } from '../spec/spec.ts';
+import type { WallMs } from '../time.ts';
+import { slotRange } from './scaler.ts';
+import type { SizerView } from './sizer-draft.ts';
 
 export type SizerTerms = Pick<SizerView, 'catalog' | 'slotRange' | 'isPaused'>;
 

@@ -6,19 +6,19 @@
  * A slot that is given up is closed first: its node takes no new tasks, and the slot is removed once its tasks that
  * cannot move have ended. The deciding node and the reconciler use this function.
  */
-import type { MonoMs } from '../time.js';
-import { checkDraft } from './sizer-check.js';
-import { type Draft, type Sizer, type SizerView, startDraft } from './sizer-draft.js';
-import { addSlotsForTasks, fillMinimum, retryRefusedSizes, substituteRefusedSizes } from './sizer-growth.js';
-import { confineToBase, settleCapacityTypes } from './sizer-on-demand.js';
+import type { MonoMs } from '../time.ts';
+import { checkDraft } from './sizer-check.ts';
+import { type Draft, type Sizer, type SizerView, startDraft } from './sizer-draft.ts';
+import { addSlotsForTasks, fillMinimum, retryRefusedSizes, substituteRefusedSizes } from './sizer-growth.ts';
+import { confineToBase, settleCapacityTypes } from './sizer-on-demand.ts';
 import {
   fillPresentSlots,
   letShortTasksTakeTurns,
   needsExemption,
   postponeIdleReplacements,
-} from './sizer-placement.js';
-import { findUnneededSlots, giveUpUnneededSlots, shrinkToLimits } from './sizer-removal.js';
-import { numberSlots, type SlotPlan } from './slot-plan.js';
+} from './sizer-placement.ts';
+import { findUnneededSlots, giveUpUnneededSlots, shrinkToLimits } from './sizer-removal.ts';
+import { numberSlots, type SlotPlan } from './slot-plan.ts';
 
 export const createSizer = (): Sizer => ({
   unneededSince: new Map(),

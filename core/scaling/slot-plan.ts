@@ -1,16 +1,16 @@
 /** Turns the sizer's decision into the fields of the size record. */
 
-import type { InstanceSize } from '../hardware/instance-sizes.js';
-import { unmetRequest } from '../hardware/resources.js';
-import { requestsMetBy } from '../sizes/fit.js';
-import { type Catalog, cheapestSize, isSameSize, type NodeSize, sizeOfNode, sizeOfSlot } from '../sizes/node-sizes.js';
-import { type Spec, slotsOf } from '../spec/spec.js';
-import type { Change } from './change.js';
-import type { Refusals } from './empty-slots.js';
-import type { LiveNode } from './layout.js';
-import type { Bin } from './packing.js';
-import { type SizeLimit, type SizeRecord, withSlots } from './size.js';
-import { findUrgentSlots } from './sizer-on-demand.js';
+import type { InstanceSize } from '../hardware/instance-sizes.ts';
+import { unmetRequest } from '../hardware/resources.ts';
+import { requestsMetBy } from '../sizes/fit.ts';
+import { type Catalog, cheapestSize, isSameSize, type NodeSize, sizeOfNode, sizeOfSlot } from '../sizes/node-sizes.ts';
+import { type Spec, slotsOf } from '../spec/spec.ts';
+import type { Change } from './change.ts';
+import type { Refusals } from './empty-slots.ts';
+import type { LiveNode } from './layout.ts';
+import type { Bin } from './packing.ts';
+import { type SizeLimit, type SizeRecord, withSlots } from './size.ts';
+import { findUrgentSlots } from './sizer-on-demand.ts';
 
 const PLAN_FIELDS = [
   'desired',

@@ -6,16 +6,16 @@
  *   lack spot capacity too, so this repeats until no smaller size remains. That launch then falls back to on-demand.
  */
 
-import { type NodeSize, plainSize } from '../sizes/node-sizes.js';
-import { awaitsSmallerSizes } from '../slots/refusal.js';
-import { DISTRUST_MS } from '../spec/obstacles.js';
-import type { Spec } from '../spec/spec.js';
-import { sumOf } from '../sum.js';
-import type { Change, Packers } from './change.js';
-import type { EmptySlots } from './empty-slots.js';
-import type { SlotBin } from './layout.js';
-import { type Allowance, billOf, billOfAll, largestFirst, type Packer, vCpusFor } from './packing.js';
-import { AVOID_MS, findRefusal } from './refused-sizes.js';
+import { type NodeSize, plainSize } from '../sizes/node-sizes.ts';
+import { awaitsSmallerSizes } from '../slots/refusal.ts';
+import { DISTRUST_MS } from '../spec/obstacles.ts';
+import type { Spec } from '../spec/spec.ts';
+import { sumOf } from '../sum.ts';
+import type { Change, Packers } from './change.ts';
+import type { EmptySlots } from './empty-slots.ts';
+import type { SlotBin } from './layout.ts';
+import { type Allowance, billOf, billOfAll, largestFirst, type Packer, vCpusFor } from './packing.ts';
+import { AVOID_MS, findRefusal } from './refused-sizes.ts';
 
 /** The smaller nodes may cost this multiple of the large one. That is still less than its on-demand price. */
 const MAX_SPLIT_PRICE = 1.5;

@@ -1,7 +1,7 @@
-import { catalogOf } from '../sizes/node-sizes.js';
-import type { MeasuredLoad, ScalingMetric, SizeChange, SizeReason, Spec } from '../spec/spec.js';
-import { countText, elapsedText, timeText } from '../text/format.js';
-import { isMetric } from './size.js';
+import { catalogOf } from '../sizes/node-sizes.ts';
+import type { MeasuredLoad, ScalingMetric, SizeChange, SizeReason, Spec } from '../spec/spec.ts';
+import { countText, elapsedText, timeText } from '../text/format.ts';
+import { isMetric } from './size.ts';
 
 export const LOAD_UNITS: Readonly<Record<ScalingMetric, string>> = {
   requests: ' requests per second',

@@ -5,9 +5,9 @@
  * The selection ignores values that change often, such as prices, so that deploying again gives the same list.
  */
 
-import type { Result } from '../result.js';
-import { type Field, orNull, Problem, type ReadBy, type Readers, read } from '../spec/field.js';
-import { compareText } from '../text/format.js';
+import type { Result } from '../result.ts';
+import { type Field, orNull, Problem, type ReadBy, type Readers, read } from '../spec/field.ts';
+import { compareText } from '../text/format.ts';
 
 /** With six zones, this many types make 120 capacity pools. */
 const MAX_TYPES = 20;

@@ -2,8 +2,8 @@
  * Says whether a task fits a node, and why not. The worker, the sizer, `submit`, and `tasks show` all ask here. If the
  * sizer had another answer than the worker, it would launch nodes that stay idle, or none for a task that waits.
  */
-import { gpuModelOf, hasGpus } from '../hardware/gpu-models.js';
-import { type InstanceSize, taskCapacity } from '../hardware/instance-sizes.js';
+import { gpuModelOf, hasGpus } from '../hardware/gpu-models.ts';
+import { type InstanceSize, taskCapacity } from '../hardware/instance-sizes.ts';
 import {
   dominantShare,
   missingResource,
@@ -11,10 +11,10 @@ import {
   type ResourceName,
   type Resources,
   subtract,
-} from '../hardware/resources.js';
-import type { PoolSpec, WorkloadSpec } from '../spec/spec.js';
-import { sumOf } from '../sum.js';
-import { assignDevices, assignToServices, type Device, idleDevices, needsGpu, withAssignment } from './gpus.js';
+} from '../hardware/resources.ts';
+import type { PoolSpec, WorkloadSpec } from '../spec/spec.ts';
+import { sumOf } from '../sum.ts';
+import { assignDevices, assignToServices, type Device, idleDevices, needsGpu, withAssignment } from './gpus.ts';
 
 /** What a node has free for tasks. */
 export interface Offer extends Resources {

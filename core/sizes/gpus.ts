@@ -3,7 +3,7 @@
  * first. A program that names its GPU memory shares devices as far as they have room. One that only names a number of
  * GPUs gets them for itself.
  */
-import type { WorkloadSpec } from '../spec/spec.js';
+import type { WorkloadSpec } from '../spec/spec.ts';
 
 /** A GPU. Its position in the list of a node is its index in `nvidia-smi`. */
 export interface Device {

@@ -5,14 +5,14 @@
  * The catalog lists plain sizes. A slot whose tasks reserve disk, name GPU models, or require On-Demand gets a variant
  * of one, with these requests. Each variant exists only once, so that sizes can be compared by identity.
  */
-import { gpuModelOf, gpuModelsOf } from '../hardware/gpu-models.js';
-import { estimatedPrice, type InstanceSize, instanceSize, isKnown, unknownSize } from '../hardware/instance-sizes.js';
-import { fits, type Requests, type Resources, unmetRequest } from '../hardware/resources.js';
-import { allowedOnDemandSlots } from '../spec/on-demand.js';
-import type { Spec, TasksWorkload } from '../spec/spec.js';
-import { sumOf } from '../sum.js';
-import { devicesOf, holds, type LaunchedNode, type Offer, offerOf } from './fit.js';
-import { needsGpu } from './gpus.js';
+import { gpuModelOf, gpuModelsOf } from '../hardware/gpu-models.ts';
+import { estimatedPrice, type InstanceSize, instanceSize, isKnown, unknownSize } from '../hardware/instance-sizes.ts';
+import { fits, type Requests, type Resources, unmetRequest } from '../hardware/resources.ts';
+import { allowedOnDemandSlots } from '../spec/on-demand.ts';
+import type { Spec, TasksWorkload } from '../spec/spec.ts';
+import { sumOf } from '../sum.ts';
+import { devicesOf, holds, type LaunchedNode, type Offer, offerOf } from './fit.ts';
+import { needsGpu } from './gpus.ts';
 
 export interface NodeSize {
   readonly instance: InstanceSize;

@@ -1,10 +1,10 @@
 /**
  * The ways in which AWS keeps an account from launching nodes, most of all a new account. Deployments, `submit --wait`,
  * `status`, and `doctor` all take their advice from this table. docs/troubleshooting.md lists the same locks, and
- * test/core/slots/account-locks.test.ts has EC2's messages.
+ * core/test/slots/account-locks.test.ts has EC2's messages.
  */
-import { isPendingVerification } from '../cloud/calls.js';
-import type { RefusalCause } from '../spec/obstacles.js';
+import { isPendingVerification } from '../cloud/calls.ts';
+import type { RefusalCause } from '../spec/obstacles.ts';
 
 export interface AccountLock {
   readonly matches: (cause: RefusalCause) => boolean;

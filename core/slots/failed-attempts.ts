@@ -6,10 +6,10 @@
  *
  * Both rules follow from the nodes that EC2 lists, so agents and functions agree without shared state.
  */
-import type { NodeView } from '../cloud/calls.js';
-import { runsOnlyTasks, runsTasks, type Spec, slotsOf } from '../spec/spec.js';
-import type { WallMs } from '../time.js';
-import { MINUTE_MS } from '../units.js';
+import type { NodeView } from '../cloud/calls.ts';
+import { runsOnlyTasks, runsTasks, type Spec, slotsOf } from '../spec/spec.ts';
+import type { WallMs } from '../time.ts';
+import { MINUTE_MS } from '../units.ts';
 import {
   bySlot,
   failedStarts,
@@ -21,7 +21,7 @@ import {
   isLiveNode,
   isServing,
   lastLaunchMs,
-} from './nodes.js';
+} from './nodes.ts';
 
 /**
  * The time in which the reconciler terminates a failed node. It may end only a quarter of the cluster in each run, and

@@ -10,14 +10,14 @@
  * so of two that compete for the last place, at least one sees the other.
  */
 
-import type { LaunchedNode, NodeView, SlotRecord } from '../cloud/calls.js';
-import { instanceSize, unknownSize } from '../hardware/instance-sizes.js';
-import { typesOfSlot } from '../sizes/node-sizes.js';
-import { type Spec, slotsOf } from '../spec/spec.js';
-import { sumOf } from '../sum.js';
-import type { WallMs } from '../time.js';
-import { MINUTE_MS } from '../units.js';
-import { bySlot, hasNotice, isLiveNode, needsRepair } from './nodes.js';
+import type { LaunchedNode, NodeView, SlotRecord } from '../cloud/calls.ts';
+import { instanceSize, unknownSize } from '../hardware/instance-sizes.ts';
+import { typesOfSlot } from '../sizes/node-sizes.ts';
+import { type Spec, slotsOf } from '../spec/spec.ts';
+import { sumOf } from '../sum.ts';
+import type { WallMs } from '../time.ts';
+import { MINUTE_MS } from '../units.ts';
+import { bySlot, hasNotice, isLiveNode, needsRepair } from './nodes.ts';
 
 /** The limit is this multiple of the cluster's size. */
 export const LIMIT_FACTOR = 2;

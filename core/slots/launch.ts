@@ -12,18 +12,18 @@ import {
   type LaunchRequest,
   type LaunchResponse,
   type PoolChoice,
-} from '../cloud/calls.js';
-import { type SlotGeneration, type SlotLaunch, slotLabel } from '../cloud/slot-generation.js';
-import { POOLS_TAG, TAG } from '../cloud/tags.js';
-import { hash32 } from '../rng.js';
-import { typesOfSlot } from '../sizes/node-sizes.js';
-import { isOnDemandSlot } from '../spec/on-demand.js';
-import type { PoolSpec, Spec } from '../spec/spec.js';
-import { compareText } from '../text/format.js';
-import type { WallMs } from '../time.js';
-import { ofTypes, poolsIn } from './pools.js';
-import type { ReplacementReason } from './replacement-reasons.js';
-import { allowedDisk, diskOfSlot, volumeFor } from './volume.js';
+} from '../cloud/calls.ts';
+import { type SlotGeneration, type SlotLaunch, slotLabel } from '../cloud/slot-generation.ts';
+import { POOLS_TAG, TAG } from '../cloud/tags.ts';
+import { hash32 } from '../rng.ts';
+import { typesOfSlot } from '../sizes/node-sizes.ts';
+import { isOnDemandSlot } from '../spec/on-demand.ts';
+import type { PoolSpec, Spec } from '../spec/spec.ts';
+import { compareText } from '../text/format.ts';
+import type { WallMs } from '../time.ts';
+import { ofTypes, poolsIn } from './pools.ts';
+import type { ReplacementReason } from './replacement-reasons.ts';
+import { allowedDisk, diskOfSlot, volumeFor } from './volume.ts';
 
 export type CapacityType = 'spot' | 'on-demand';
 

@@ -3,12 +3,12 @@
  * boot. Much of this comes from the tags that nodes write about themselves (see cloud/tags.ts).
  */
 
-import type { CallOf, CloudCalls, NodeView } from '../cloud/calls.js';
-import type { SlotLaunch } from '../cloud/slot-generation.js';
-import { type BootPolicy, trialTimeoutMs } from '../spec/policy.js';
-import type { PolicySpec, Spec } from '../spec/spec.js';
-import type { WallMs } from '../time.js';
-import { MINUTE_MS } from '../units.js';
+import type { CallOf, CloudCalls, NodeView } from '../cloud/calls.ts';
+import type { SlotLaunch } from '../cloud/slot-generation.ts';
+import { type BootPolicy, trialTimeoutMs } from '../spec/policy.ts';
+import type { PolicySpec, Spec } from '../spec/spec.ts';
+import type { WallMs } from '../time.ts';
+import { MINUTE_MS } from '../units.ts';
 
 /** Returns the call that lists the nodes of a cluster, or of one slot. */
 export const findNodes = (

@@ -7,24 +7,24 @@
  * meets a planned request under the same token, EC2 reports a mismatch, and the caller searches for the node.
  */
 
-import type { LaunchPlan, PoolChoice } from '../cloud/calls.js';
-import type { SlotLaunch } from '../cloud/slot-generation.js';
-import { cpuGeneration } from '../hardware/cpu.js';
-import type { InstanceSize } from '../hardware/instance-sizes.js';
-import { catalogOf, isSameSize, sizeOfSlot, typesOfSlot } from '../sizes/node-sizes.js';
-import { type Predecessor, prefersOnDemand } from '../spec/on-demand.js';
-import type { Spec } from '../spec/spec.js';
-import { zoneSpotLimit } from '../spec/zone-share.js';
-import type { WallMs } from '../time.js';
-import { type CapacityType, countParts, regularCapacityType } from './launch.js';
-import { generationOf, inSlot, isHolder, isLiveNode, isReclaimed } from './nodes.js';
-import { choosePools, ofTypes, type PoolFacts, poolsIn, type WantedNode } from './pools.js';
-import { startShareCount } from './provisioning-share.js';
-import type { Provisioning } from './provisioning-state.js';
-import { resetAttempt } from './provisioning-state.js';
-import { CURRENT_MS, currentAnswers, isAbandoned, refusalFor } from './refusal.js';
-import { diskOfSlot } from './volume.js';
-import { fullZones, placesBeside, withinShare } from './zone-share.js';
+import type { LaunchPlan, PoolChoice } from '../cloud/calls.ts';
+import type { SlotLaunch } from '../cloud/slot-generation.ts';
+import { cpuGeneration } from '../hardware/cpu.ts';
+import type { InstanceSize } from '../hardware/instance-sizes.ts';
+import { catalogOf, isSameSize, sizeOfSlot, typesOfSlot } from '../sizes/node-sizes.ts';
+import { type Predecessor, prefersOnDemand } from '../spec/on-demand.ts';
+import type { Spec } from '../spec/spec.ts';
+import { zoneSpotLimit } from '../spec/zone-share.ts';
+import type { WallMs } from '../time.ts';
+import { type CapacityType, countParts, regularCapacityType } from './launch.ts';
+import { generationOf, inSlot, isHolder, isLiveNode, isReclaimed } from './nodes.ts';
+import { choosePools, ofTypes, type PoolFacts, poolsIn, type WantedNode } from './pools.ts';
+import { startShareCount } from './provisioning-share.ts';
+import type { Provisioning } from './provisioning-state.ts';
+import { resetAttempt } from './provisioning-state.ts';
+import { CURRENT_MS, currentAnswers, isAbandoned, refusalFor } from './refusal.ts';
+import { diskOfSlot } from './volume.ts';
+import { fullZones, placesBeside, withinShare } from './zone-share.ts';
 
 const NO_ZONE: PoolChoice = { zones: [], without: [] };
 

@@ -3,12 +3,12 @@
  * remember a broken zone for that long, without shared state.
  */
 
-import type { NodeView } from '../cloud/calls.js';
-import { workloadsDigest } from '../spec/revision.js';
-import type { Spec } from '../spec/spec.js';
-import type { WallMs } from '../time.js';
-import { MINUTE_MS } from '../units.js';
-import { isStuckInBoot } from './failed-attempts.js';
+import type { NodeView } from '../cloud/calls.ts';
+import { workloadsDigest } from '../spec/revision.ts';
+import type { Spec } from '../spec/spec.ts';
+import type { WallMs } from '../time.ts';
+import { MINUTE_MS } from '../units.ts';
+import { isStuckInBoot } from './failed-attempts.ts';
 import {
   bySlot,
   generationOf,
@@ -20,8 +20,8 @@ import {
   isLiveNode,
   isServing,
   reportsFailure,
-} from './nodes.js';
-import type { PlacedNode } from './pools.js';
+} from './nodes.ts';
+import type { PlacedNode } from './pools.ts';
 
 /** How long launches avoid a pool after EC2 has reclaimed a node in it. Further interruptions mostly follow sooner. */
 export const RECLAIMED_POOL_MS = 5 * MINUTE_MS;

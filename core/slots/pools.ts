@@ -16,10 +16,10 @@
  * Agents, fallback functions, and the simulator all call {@link choosePools}. plan.ts makes the callers agree.
  */
 
-import type { LaunchRequest, PoolChoice } from '../cloud/calls.js';
-import { poolName } from '../safety/check.js';
-import { type PoolSpec, type Spec, slotsOf } from '../spec/spec.js';
-import { hasZoneShare, type ShareSpec, zoneSpotLimit } from '../spec/zone-share.js';
+import type { LaunchRequest, PoolChoice } from '../cloud/calls.ts';
+import { poolName } from '../safety/check.ts';
+import { type PoolSpec, type Spec, slotsOf } from '../spec/spec.ts';
+import { hasZoneShare, type ShareSpec, zoneSpotLimit } from '../spec/zone-share.ts';
 
 type CapacityType = LaunchRequest['capacityType'];
 

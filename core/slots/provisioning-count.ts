@@ -3,11 +3,11 @@
  * it. launch-limit.ts and failed-attempts.ts have the rules.
  */
 
-import type { CloudCall, NodeView, Outcome } from '../cloud/calls.js';
-import { mustExist } from '../invariant.js';
-import { type Spec, slotsOf } from '../spec/spec.js';
-import type { Context } from '../time.js';
-import { isFailedAttempt, slotsAwaitingProbes, usesProbes } from './failed-attempts.js';
+import type { CloudCall, NodeView, Outcome } from '../cloud/calls.ts';
+import { mustExist } from '../invariant.ts';
+import { type Spec, slotsOf } from '../spec/spec.ts';
+import type { Context } from '../time.ts';
+import { isFailedAttempt, slotsAwaitingProbes, usesProbes } from './failed-attempts.ts';
 import {
   type Census,
   hasRoom,
@@ -18,10 +18,10 @@ import {
   takeCensus,
   takeRepairCensus,
   withoutFirstDoubt,
-} from './launch-limit.js';
-import { failedStarts, findNodes, generationOf, hasNotice, inSlot, isLiveNode } from './nodes.js';
-import { beforeLaunch } from './provisioning-share.js';
-import { type HoldCause, type Provisioning, retrySoon } from './provisioning-state.js';
+} from './launch-limit.ts';
+import { failedStarts, findNodes, generationOf, hasNotice, inSlot, isLiveNode } from './nodes.ts';
+import { beforeLaunch } from './provisioning-share.ts';
+import { type HoldCause, type Provisioning, retrySoon } from './provisioning-state.ts';
 
 /** True unless what the caller already knows shows that no rule applies. Most launches therefore need no further call. */
 export function needsCount(state: Provisioning, spec: Spec): boolean {

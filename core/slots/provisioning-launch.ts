@@ -17,7 +17,7 @@
  * for the same pools without the types that EC2 has named.
  */
 
-import { backoffMs } from '../backoff.js';
+import { backoffMs } from '../backoff.ts';
 import {
   type CloudError,
   isDenied,
@@ -25,15 +25,15 @@ import {
   type LaunchResponse,
   lackingTypesIn,
   type Outcome,
-} from '../cloud/calls.js';
-import { invariant } from '../invariant.js';
-import type { Spec } from '../spec/spec.js';
-import { after, type Context } from '../time.js';
-import { decisiveError, namesCause, nextAttempt, nextAttemptOfSameType, regularCapacityType } from './launch.js';
-import { planFor, widen } from './plan.js';
-import { afterRefusal } from './provisioning-share.js';
-import { advanceGeneration, CLAIM_TIMEOUT_MS, type Provisioning, resetAttempt } from './provisioning-state.js';
-import { currentAnswers, mixedAfter, refusalFor, refusalOf } from './refusal.js';
+} from '../cloud/calls.ts';
+import { invariant } from '../invariant.ts';
+import type { Spec } from '../spec/spec.ts';
+import { after, type Context } from '../time.ts';
+import { decisiveError, namesCause, nextAttempt, nextAttemptOfSameType, regularCapacityType } from './launch.ts';
+import { planFor, widen } from './plan.ts';
+import { afterRefusal } from './provisioning-share.ts';
+import { advanceGeneration, CLAIM_TIMEOUT_MS, type Provisioning, resetAttempt } from './provisioning-state.ts';
+import { currentAnswers, mixedAfter, refusalFor, refusalOf } from './refusal.ts';
 
 /** The first backoff after a configuration error. New roles and template versions take some seconds to propagate. */
 const CONFIGURATION_BACKOFF_MS = 5_000;

@@ -7,16 +7,16 @@
  * do, the higher slot gives way at once, and the lower one reads again to see that. The stage never pauses, and a record
  * that cannot be read ends it.
  */
-import type { CloudCall, CloudError, Outcome, SlotRecord } from '../cloud/calls.js';
-import { isOnDemandSlot } from '../spec/on-demand.js';
-import { type Spec, slotsOf } from '../spec/spec.js';
-import { zoneSpotLimit } from '../spec/zone-share.js';
-import type { Context } from '../time.js';
-import { nextAttempt, nextAttemptOfSameType } from './launch.js';
-import type { PlacedNode } from './pools.js';
-import { type Provisioning, resetAttempt, type ShareCount } from './provisioning-state.js';
-import { CURRENT_MS } from './refusal.js';
-import { fullZones, placesBeside, withoutZones } from './zone-share.js';
+import type { CloudCall, CloudError, Outcome, SlotRecord } from '../cloud/calls.ts';
+import { isOnDemandSlot } from '../spec/on-demand.ts';
+import { type Spec, slotsOf } from '../spec/spec.ts';
+import { zoneSpotLimit } from '../spec/zone-share.ts';
+import type { Context } from '../time.ts';
+import { nextAttempt, nextAttemptOfSameType } from './launch.ts';
+import type { PlacedNode } from './pools.ts';
+import { type Provisioning, resetAttempt, type ShareCount } from './provisioning-state.ts';
+import { CURRENT_MS } from './refusal.ts';
+import { fullZones, placesBeside, withoutZones } from './zone-share.ts';
 
 /** Each read takes some tens of milliseconds. In a larger cluster, a missed launch is a small part of the share. */
 const MAX_RECORDS = 12;

@@ -1,14 +1,14 @@
 /** The state of a provisioning, and the transitions that its stages share. provisioning.ts explains the protocol. */
 
-import { backoffMs } from '../backoff.js';
-import type { CloudError, LaunchedNode, LaunchPlan, LaunchRefusal, NodeView, PoolChoice } from '../cloud/calls.js';
-import type { SlotLaunch } from '../cloud/slot-generation.js';
-import type { InstanceSize } from '../hardware/instance-sizes.js';
-import type { Predecessor } from '../spec/on-demand.js';
-import { after, type Context, type MonoMs, type WallMs } from '../time.js';
-import type { CapacityType } from './launch.js';
-import type { Census } from './launch-limit.js';
-import type { Place } from './zone-share.js';
+import { backoffMs } from '../backoff.ts';
+import type { CloudError, LaunchedNode, LaunchPlan, LaunchRefusal, NodeView, PoolChoice } from '../cloud/calls.ts';
+import type { SlotLaunch } from '../cloud/slot-generation.ts';
+import type { InstanceSize } from '../hardware/instance-sizes.ts';
+import type { Predecessor } from '../spec/on-demand.ts';
+import { after, type Context, type MonoMs, type WallMs } from '../time.ts';
+import type { CapacityType } from './launch.ts';
+import type { Census } from './launch-limit.ts';
+import type { Place } from './zone-share.ts';
 
 /**
  * How long another caller's claim may stay unchanged before that caller is presumed dead. This allows for one launch

@@ -3,11 +3,11 @@
  * launched a node, and `watch` follows a known node while it boots.
  */
 
-import type { NodeView, Outcome } from '../cloud/calls.js';
-import { mustExist } from '../invariant.js';
-import type { Spec } from '../spec/spec.js';
-import { after, type Context, type MonoMs } from '../time.js';
-import { bootPauseMs, generationOf, inSlot, isBootOverdue, isLiveNode, isServing } from './nodes.js';
+import type { NodeView, Outcome } from '../cloud/calls.ts';
+import { mustExist } from '../invariant.ts';
+import type { Spec } from '../spec/spec.ts';
+import { after, type Context, type MonoMs } from '../time.ts';
+import { bootPauseMs, generationOf, inSlot, isBootOverdue, isLiveNode, isServing } from './nodes.ts';
 import {
   advanceGeneration,
   type Provisioning,
@@ -16,7 +16,7 @@ import {
   SEARCH_TIMEOUT_MS,
   startWatching,
   WATCH_INTERVAL_MS,
-} from './provisioning-state.js';
+} from './provisioning-state.ts';
 
 /**
  * A search has one of two reasons. If EC2 reported that the token was already used, a node probably exists, and the

@@ -54,7 +54,7 @@
  *   meantime. EC2 would reject the same token with other parameters.
  */
 
-import { backoffMs } from '../backoff.js';
+import { backoffMs } from '../backoff.ts';
 import {
   type Claim,
   type CloudCall,
@@ -64,17 +64,17 @@ import {
   type Outcome,
   type SlotRecord,
   type TaggedOutcome,
-} from '../cloud/calls.js';
-import type { SlotLaunch } from '../cloud/slot-generation.js';
-import { invariant, mustExist } from '../invariant.js';
-import type { Spec } from '../spec/spec.js';
-import { after, type Context, type MonoMs, NEVER, type WallMs } from '../time.js';
-import { compareSlotLaunches, launchRequest } from './launch.js';
-import { findNodes } from './nodes.js';
-import { chooseCapacityType, planFor } from './plan.js';
-import { countCall, handleListing, handleOtherRecord, needsCount } from './provisioning-count.js';
-import { configurationBackoffMs, handleLaunchResult, isConfigurationError } from './provisioning-launch.js';
-import { beforeLaunch, handleShareRecord, shareCall } from './provisioning-share.js';
+} from '../cloud/calls.ts';
+import type { SlotLaunch } from '../cloud/slot-generation.ts';
+import { invariant, mustExist } from '../invariant.ts';
+import type { Spec } from '../spec/spec.ts';
+import { after, type Context, type MonoMs, NEVER, type WallMs } from '../time.ts';
+import { compareSlotLaunches, launchRequest } from './launch.ts';
+import { findNodes } from './nodes.ts';
+import { chooseCapacityType, planFor } from './plan.ts';
+import { countCall, handleListing, handleOtherRecord, needsCount } from './provisioning-count.ts';
+import { configurationBackoffMs, handleLaunchResult, isConfigurationError } from './provisioning-launch.ts';
+import { beforeLaunch, handleShareRecord, shareCall } from './provisioning-share.ts';
 import {
   CLAIM_TIMEOUT_MS,
   type Provisioning,
@@ -84,9 +84,9 @@ import {
   startProvisioning,
   startWatching,
   withSlotNodes,
-} from './provisioning-state.js';
-import { handleSearchResult, handleWatchResult } from './provisioning-watch.js';
-import { awaitsSmallerSizes, refusalFor } from './refusal.js';
+} from './provisioning-state.ts';
+import { handleSearchResult, handleWatchResult } from './provisioning-watch.ts';
+import { awaitsSmallerSizes, refusalFor } from './refusal.ts';
 
 /** How long S3 may fail before a caller launches without a claim. A higher value delays launches during an outage. */
 export const RECORD_TIMEOUT_MS = 10_000;

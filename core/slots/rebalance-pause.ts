@@ -3,10 +3,10 @@
  * right after a launch, and if all pools are at risk, each replacement would be replaced within a minute. Agents and
  * fallback functions compute the same pause from the drain tags of the ended nodes, which EC2 lists for about an hour.
  */
-import type { NodeView } from '../cloud/calls.js';
-import type { SlotGeneration } from '../cloud/slot-generation.js';
-import { MINUTE_MS } from '../units.js';
-import { generationOf, inSlot } from './nodes.js';
+import type { NodeView } from '../cloud/calls.ts';
+import type { SlotGeneration } from '../cloud/slot-generation.ts';
+import { MINUTE_MS } from '../units.ts';
+import { generationOf, inSlot } from './nodes.ts';
 
 /** The first pause. It doubles twice, and a longer one would outlast EC2's memory of the earlier nodes. */
 const FIRST_PAUSE_MS = 10 * MINUTE_MS;

@@ -2,18 +2,18 @@
  * Keeps why EC2 last refused a launch, so that the slot record can tell people. For a slot with a size, it also collects
  * the answers for both capacity types, from which the sizer learns that the slot needs another size.
  */
-import type { CloudError, LaunchRefusal, SizeRefusal, SlotRecord } from '../cloud/calls.js';
-import type { SlotLaunch } from '../cloud/slot-generation.js';
-import type { InstanceSize } from '../hardware/instance-sizes.js';
-import { catalogOf, fewestVCpus, isSameSize, sizeOfSlot } from '../sizes/node-sizes.js';
-import type { MixedRefusal, RefusalCause, RefusedSize } from '../spec/obstacles.js';
-import { DISTRUST_MS } from '../spec/obstacles.js';
-import { baseSlots } from '../spec/on-demand.js';
-import type { Spec } from '../spec/spec.js';
-import { countText, elapsedText } from '../text/format.js';
-import type { WallMs } from '../time.js';
-import { MINUTE_MS } from '../units.js';
-import { ACCOUNT_LOCKS, findLock, lockAdvice, readableMessage } from './account-locks.js';
+import type { CloudError, LaunchRefusal, SizeRefusal, SlotRecord } from '../cloud/calls.ts';
+import type { SlotLaunch } from '../cloud/slot-generation.ts';
+import type { InstanceSize } from '../hardware/instance-sizes.ts';
+import { catalogOf, fewestVCpus, isSameSize, sizeOfSlot } from '../sizes/node-sizes.ts';
+import type { MixedRefusal, RefusalCause, RefusedSize } from '../spec/obstacles.ts';
+import { DISTRUST_MS } from '../spec/obstacles.ts';
+import { baseSlots } from '../spec/on-demand.ts';
+import type { Spec } from '../spec/spec.ts';
+import { countText, elapsedText } from '../text/format.ts';
+import type { WallMs } from '../time.ts';
+import { MINUTE_MS } from '../units.ts';
+import { ACCOUNT_LOCKS, findLock, lockAdvice, readableMessage } from './account-locks.ts';
 
 /** A launch that continues is refused more often than this. An older answer belongs to an earlier use of the slot. */
 export const CURRENT_MS = 3 * MINUTE_MS;

@@ -7,10 +7,10 @@
  * - A standby node is surplus when the node that requested it no longer needs it.
  */
 
-import type { NodeView } from '../cloud/calls.js';
-import { isSameGeneration, type SlotLaunch } from '../cloud/slot-generation.js';
-import type { Member } from '../gossip/member.js';
-import { isLiveNode, reportsFailure } from './nodes.js';
+import type { NodeView } from '../cloud/calls.ts';
+import { isSameGeneration, type SlotLaunch } from '../cloud/slot-generation.ts';
+import type { Member } from '../gossip/member.ts';
+import { isLiveNode, reportsFailure } from './nodes.ts';
 
 type SlotDecision = 'stay' | 'surplus' | 'superseded';
 

@@ -1,8 +1,8 @@
 /** Tells from a node's launch whether a task has made it On-Demand. No tag says so. */
-import type { SlotLaunch } from '../cloud/slot-generation.js';
-import { isOnDemandSlot } from '../spec/on-demand.js';
-import type { Spec } from '../spec/spec.js';
-import { attemptCapacityType } from './launch.js';
+import type { SlotLaunch } from '../cloud/slot-generation.ts';
+import { isOnDemandSlot } from '../spec/on-demand.ts';
+import type { Spec } from '../spec/spec.ts';
+import { attemptCapacityType } from './launch.ts';
 
 /** Without the fallback to On-Demand, only a deadline can be the reason. Otherwise, it can also be a task's flag. */
 export type TaskLaunch = 'deadline' | 'deadline-or-flag';

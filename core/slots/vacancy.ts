@@ -3,8 +3,8 @@
  * A draining member still holds its slot until it is gone, because it requests its own replacement.
  */
 
-import { isLive, type Leaving, type Member } from '../gossip/member.js';
-import { rendezvousRank } from '../rng.js';
+import { isLive, type Leaving, type Member } from '../gossip/member.ts';
+import { rendezvousRank } from '../rng.ts';
 
 export interface Vacancy {
   readonly slot: number;

@@ -2,10 +2,10 @@
  * Gives a node the room that its tasks reserve with `--disk`, as a larger root volume. All other nodes keep the volume of
  * the launch template.
  */
-import type { RootVolume } from '../cloud/calls.js';
-import { instanceSize, unknownSize } from '../hardware/instance-sizes.js';
-import { catalogOf, sizeOfSlot } from '../sizes/node-sizes.js';
-import type { LaunchSpec, Spec } from '../spec/spec.js';
+import type { RootVolume } from '../cloud/calls.ts';
+import { instanceSize, unknownSize } from '../hardware/instance-sizes.ts';
+import { catalogOf, sizeOfSlot } from '../sizes/node-sizes.ts';
+import type { LaunchSpec, Spec } from '../spec/spec.ts';
 
 /** The file system keeps up to this share of a volume for itself. Without it, a task could not write all that it reserved. */
 const FILE_SYSTEM_PERCENT = 2;

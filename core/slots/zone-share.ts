@@ -6,12 +6,12 @@
  * launches that it cannot know of yet. If no request remains, the node is On-Demand. If EC2 refuses that too, the launch
  * exceeds the share, and the reconciler corrects that later.
  */
-import type { NodeView, PoolChoice } from '../cloud/calls.js';
-import { isOnDemandSlot } from '../spec/on-demand.js';
-import { type Spec, slotsOf } from '../spec/spec.js';
-import { hasZoneShare, zoneSpotLimit } from '../spec/zone-share.js';
-import { generationOf, inSlot, isHolder, isServing, reportsFailure } from './nodes.js';
-import type { PlacedNode } from './pools.js';
+import type { NodeView, PoolChoice } from '../cloud/calls.ts';
+import { isOnDemandSlot } from '../spec/on-demand.ts';
+import { type Spec, slotsOf } from '../spec/spec.ts';
+import { hasZoneShare, zoneSpotLimit } from '../spec/zone-share.ts';
+import { generationOf, inSlot, isHolder, isServing, reportsFailure } from './nodes.ts';
+import type { PlacedNode } from './pools.ts';
 
 /** A slot's Spot node in a zone. */
 export interface Place {

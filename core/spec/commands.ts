@@ -3,8 +3,8 @@
  * failed rollout another try. A command notes the version of the spec that it writes, so that the note loses its effect
  * when a writer that does not know it passes it on.
  */
-import { isWatched } from './deployment.js';
-import type { Spec } from './spec.js';
+import { isWatched } from './deployment.ts';
+import type { Spec } from './spec.ts';
 
 /** The version of the spec that the last deployment wrote. */
 export const deployedSpecVersion = ({ version, commands }: Pick<Spec, 'version' | 'commands'>): number =>

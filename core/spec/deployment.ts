@@ -1,6 +1,6 @@
 /** How a new version replaces the nodes, and what it must pass afterwards: see release/rollout.ts. */
-import { HOUR_MS } from '../units.js';
-import { type Field, optional, type ReadBy, type Readers } from './field.js';
+import { HOUR_MS } from '../units.ts';
+import { type Field, optional, type ReadBy, type Readers } from './field.ts';
 
 /** One call of DescribeAlarms takes this many names. */
 export const MAX_ALARMS = 100;

@@ -5,9 +5,9 @@
  * not know, and a program that writes an object back keeps them: see `rest`. formats.ts has the rules for changes.
  */
 
-import type { Result } from '../result.js';
-import { show } from '../text/format.js';
-import { parseJson } from '../text/json-syntax.js';
+import type { Result } from '../result.ts';
+import { show } from '../text/format.ts';
+import { parseJson } from '../text/json-syntax.ts';
 
 /** An invalid value. `read` returns its message. */
 export class Problem extends Error {}

@@ -1,5 +1,5 @@
 /** The container images that a new node pulls. */
-import type { Spec } from './spec.js';
+import type { Spec } from './spec.ts';
 
 export interface WorkloadImage {
   /** The name of the workload. That of a sidecar follows after a period. */

@@ -1,8 +1,8 @@
 /** What the size record remembers about launches that were of no use, so that it outlasts slots and nodes. */
 
-import type { InstanceSize } from '../hardware/instance-sizes.js';
-import type { WallMs } from '../time.js';
-import { MINUTE_MS } from '../units.js';
+import type { InstanceSize } from '../hardware/instance-sizes.ts';
+import type { WallMs } from '../time.ts';
+import { MINUTE_MS } from '../units.ts';
 
 /** An error with which EC2 has refused a launch. */
 export interface RefusalCause {

@@ -1,5 +1,5 @@
 /** Says which slots get only On-Demand nodes, and how many a cluster may have for the tasks that require them. */
-import type { Spec } from './spec.js';
+import type { Spec } from './spec.ts';
 
 type Limits = Pick<Spec, 'scaling'> & {
   readonly launch: Partial<Pick<Spec['launch'], 'onDemandAfter' | 'onDemandBase'>>;

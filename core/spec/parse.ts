@@ -1,9 +1,9 @@
-import { FORMAT } from '../formats.js';
-import type { Result } from '../result.js';
-import { type Field, Problem, read } from './field.js';
-import { rememberDigest } from './revision.js';
-import { LAUNCH, type LaunchSpec, POOL, type PoolSpec, type ScalingSpec, SPEC, type Spec } from './spec.js';
-import type { WorkloadSpec } from './workloads.js';
+import { FORMAT } from '../formats.ts';
+import type { Result } from '../result.ts';
+import { type Field, Problem, read } from './field.ts';
+import { rememberDigest } from './revision.ts';
+import { LAUNCH, type LaunchSpec, POOL, type PoolSpec, type ScalingSpec, SPEC, type Spec } from './spec.ts';
+import type { WorkloadSpec } from './workloads.ts';
 
 /**
  * Reads a spec. If the spec is invalid, the problem is one sentence that names the field, because people write specs,

@@ -2,8 +2,8 @@
  * The fields of a cluster's policy. Each entry defines the type, the default, and the reader of a field. To add a field,
  * add an entry and the code that obeys it. `lib/failover.ts` and `lib/spec-json.ts` contain the fields that users set.
  */
-import { type WallMs, wallMs } from '../time.js';
-import type { Field } from './field.js';
+import { type WallMs, wallMs } from '../time.ts';
+import type { Field } from './field.ts';
 
 interface PolicyField<T> {
   /** Value of an absent field. */

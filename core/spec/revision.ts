@@ -1,6 +1,6 @@
-import { cached } from '../cached.js';
-import { hash32 } from '../rng.js';
-import type { LaunchSpec, Spec } from './spec.js';
+import { cached } from '../cached.ts';
+import { hash32 } from '../rng.ts';
+import type { LaunchSpec, Spec } from './spec.ts';
 
 /** The origin of a node. */
 export interface Origin {

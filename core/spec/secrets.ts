@@ -3,7 +3,7 @@
  * `:json-key:version-stage:version-id`, or the ARN of a parameter in Parameter Store. Specs and tasks contain only
  * references. The node reads the values.
  */
-import { type Field, Problem } from './field.js';
+import { type Field, Problem } from './field.ts';
 
 const REFERENCE =
   /^(arn:[a-z-]+:secretsmanager:[a-z0-9-]+:\d{12}:secret:[\w/+=.@-]{1,512})(?::([^:]*):([^:]*):([^:]*))?$/;

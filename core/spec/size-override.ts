@@ -3,8 +3,8 @@
  * `appSize`. A deployment overwrites the whole spec, so its function then writes a larger size into it again
  * (fallback/kept-size.ts), and the agents wait for that (node/release/spec-watch.ts).
  */
-import { countText, timeText } from '../text/format.js';
-import type { Spec } from './spec.js';
+import { countText, timeText } from '../text/format.ts';
+import type { Spec } from './spec.ts';
 
 type Size = Pick<Spec, 'desired' | 'scaling' | 'appSize'>;
 type AppSize = NonNullable<Spec['appSize']>;

@@ -1,18 +1,18 @@
-import { cached } from '../cached.js';
-import type { FORMAT } from '../formats.js';
-import type { InstanceSize } from '../hardware/instance-sizes.js';
-import { isTimeZone } from '../local-time.js';
-import { isObject, jsonIn } from '../text/json.js';
-import { type WallMs, wallMs } from '../time.js';
-import { DEPLOYMENT } from './deployment.js';
-import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from './field.js';
-import type { CriuFailure, RefusedSize } from './obstacles.js';
-import { type PolicySpec, readPolicy } from './policy.js';
-import { SQS_TARGET, withSqsTarget } from './sqs-target.js';
-import { readWorkload } from './workloads.js';
+import { cached } from '../cached.ts';
+import type { FORMAT } from '../formats.ts';
+import type { InstanceSize } from '../hardware/instance-sizes.ts';
+import { isTimeZone } from '../local-time.ts';
+import { isObject, jsonIn } from '../text/json.ts';
+import { type WallMs, wallMs } from '../time.ts';
+import { DEPLOYMENT } from './deployment.ts';
+import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from './field.ts';
+import type { CriuFailure, RefusedSize } from './obstacles.ts';
+import { type PolicySpec, readPolicy } from './policy.ts';
+import { SQS_TARGET, withSqsTarget } from './sqs-target.ts';
+import { readWorkload } from './workloads.ts';
 
-export type { DeploymentSpec } from './deployment.js';
-export type { PolicySpec } from './policy.js';
+export type { DeploymentSpec } from './deployment.ts';
+export type { PolicySpec } from './policy.ts';
 export type {
   ContainerSettingsSpec,
   ContainerWorkload,
@@ -23,7 +23,7 @@ export type {
   SidecarSpec,
   TasksWorkload,
   WorkloadSpec,
-} from './workloads.js';
+} from './workloads.ts';
 
 const MAX_NODES = 10_000;
 const MAX_DATE_MS = 8_640_000_000_000_000;

@@ -2,7 +2,7 @@
  * The scaling target for an SQS queue. It is stored beside the other targets. Their list cannot be empty, so
  * lib/scaling.ts can write a placeholder there.
  */
-import type { Field, ReadBy, Readers } from './field.js';
+import type { Field, ReadBy, Readers } from './field.ts';
 
 export const SQS_TARGET = {
   queueUrl: (field) => field.text(/^https?:\/\/\S{1,500}$/, 'the URL of an SQS queue'),

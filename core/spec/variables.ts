@@ -7,9 +7,9 @@
  * a rollback finds the former values.
  */
 
-import type { Result } from '../result.js';
-import { type Field, read } from './field.js';
-import { secretReferences } from './secrets.js';
+import type { Result } from '../result.ts';
+import { type Field, read } from './field.ts';
+import { secretReferences } from './secrets.ts';
 
 const FORMAT = 1;
 

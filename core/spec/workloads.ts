@@ -2,8 +2,8 @@
  * The kinds of workloads. To add a kind, add its table here and a line in WORKLOADS. `agent/start/node-workloads.ts` creates
  * their drivers, and `lib/workload.ts` creates them for users.
  */
-import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from './field.js';
-import { secretReferences } from './secrets.js';
+import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from './field.ts';
+import { secretReferences } from './secrets.ts';
 
 const PATH = [/^\/\S*$/, 'a path that starts with /'] as const;
 const flag = optional((field) => field.boolean(false));

@@ -1,5 +1,5 @@
 /** How many Spot nodes a zone may hold, by default or with `capacity.maxZoneSpotPercent`. slots/zone-share.ts applies that to launches. */
-import { runsOnlyTasks, type Spec } from './spec.js';
+import { runsOnlyTasks, type Spec } from './spec.ts';
 
 type ShareOption = 'maxZoneSpotPercent' | 'onDemandAfter' | 'onDemandBase' | 'balanceZones';
 

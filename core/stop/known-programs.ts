@@ -1,7 +1,7 @@
 /**
  * Recognizes programs for which SIGUSR1 is not a request to save. /proc shows that a process catches the signal, but not
  * what for, so only the command line tells. docs/checkpoint-reference.md lists what each of them would do, and
- * test/agent/tasks/program/known-programs.long.test.ts tries them.
+ * agent/test/tasks/program/known-programs.long.test.ts tries them.
  *
  * Node.js, Ruby, PHP, and programs in Go catch the signal too. They are not listed, because their code can have a
  * handler of its own, which looks the same from outside. `synkti run` reads that code, and names the runtimes to skip.

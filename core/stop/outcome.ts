@@ -1,5 +1,5 @@
 /** The possible outcomes of stopping a program, with the explanations that users see in the log. */
-import { ORDERLY_EXIT_CODES } from './process-tree.js';
+import { ORDERLY_EXIT_CODES } from './process-tree.ts';
 
 /** How a stop went. A stop that had nothing to report has no fields. The names of the fields appear in the log. */
 export interface StopOutcome {

@@ -3,7 +3,7 @@
  * must get them directly. The topmost process with a handler is responsible for its own children: a trainer needs its
  * data loaders while it saves.
  */
-import type { KnownProgram } from './known-programs.js';
+import type { KnownProgram } from './known-programs.ts';
 
 export type StopSignal = 'SIGUSR1' | 'SIGTERM';
 

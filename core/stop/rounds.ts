@@ -6,8 +6,8 @@
  * In a service, a shell with a trap counts as a program with a handler, because its trap decides how the service stops.
  */
 
-import { endedWithoutHandler, killedWithoutHandler, killedWithShell } from './outcome.js';
-import { ancestorsOf, handlersOfTermination, isNodeJs, isPassive, programsOf } from './process-tree.js';
+import { endedWithoutHandler, killedWithoutHandler, killedWithShell } from './outcome.ts';
+import { ancestorsOf, handlersOfTermination, isNodeJs, isPassive, programsOf } from './process-tree.ts';
 import {
   emit,
   kill,
@@ -21,7 +21,7 @@ import {
   send,
   toAll,
   wakeBy,
-} from './state.js';
+} from './state.ts';
 
 /** The time that programs such as `tee` get to write the last output of a program that has exited. */
 const OUTPUT_FLUSH_MS = 250;

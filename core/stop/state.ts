@@ -1,7 +1,7 @@
 /** The state, the events, and the effects of `stepStop` in stop.ts. */
 
-import type { StopOutcome } from './outcome.js';
-import type { StopSignal, TreeProcess } from './process-tree.js';
+import type { StopOutcome } from './outcome.ts';
+import type { StopSignal, TreeProcess } from './process-tree.ts';
 
 export type ControlSignal = StopSignal | 'SIGSTOP' | 'SIGCONT';
 

@@ -9,10 +9,10 @@
  * A stop sends its signals in rounds (rounds.ts). It can dump the processes instead, which then get no signal but
  * SIGKILL. If the dump fails, the rounds follow.
  */
-import { invariant } from '../invariant.js';
-import { endedByRaisedSignal, killedAfterTimeout, withExitCode } from './outcome.js';
-import { ancestorsOf, programsOf, receiversOfNotification } from './process-tree.js';
-import { advanceRound, beginRounds } from './rounds.js';
+import { invariant } from '../invariant.ts';
+import { endedByRaisedSignal, killedAfterTimeout, withExitCode } from './outcome.ts';
+import { ancestorsOf, programsOf, receiversOfNotification } from './process-tree.ts';
+import { advanceRound, beginRounds } from './rounds.ts';
 import {
   type ExitStatus,
   emit,
@@ -27,7 +27,7 @@ import {
   type StopState,
   send,
   wakeBy,
-} from './state.js';
+} from './state.ts';
 
 /** Updates the state in place, and returns what the host must do. */
 export function stepStop(state: StopState, event: StopEvent, seen: Observation): readonly StopEffect[] {

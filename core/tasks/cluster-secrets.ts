@@ -2,7 +2,7 @@
  * The secrets that `synkti secrets set` stores for the tasks of one cluster. A task names only the variable, and the node
  * derives the secret from its own cluster, so the same task file works on every cluster and in a rehearsal.
  */
-import type { TaskSpec } from './queue/task.js';
+import type { TaskSpec } from './queue/task.ts';
 
 /**
  * Starts the name of each such secret in Secrets Manager. lib/cluster-secrets.ts has the same text. A cluster's name has

@@ -1,7 +1,7 @@
 /** Describes a real task in the terms of the deadline policies (core/deadline), for the workers and for the reconciler. */
 
-import type { DeadlineView, Placement } from '../deadline/policy.js';
-import type { TaskSpec } from './queue/task.js';
+import type { DeadlineView, Placement } from '../deadline/policy.ts';
+import type { TaskSpec } from './queue/task.ts';
 
 /** The assumed ratio of the on-demand price to the spot price. AWS advertises up to 90% off; two thirds is typical. */
 const PRICE_RATIO = 3;

@@ -1,9 +1,9 @@
 /** Translates a task into the terms in which nodes are planned. */
-import type { Resources } from '../hardware/resources.js';
-import { type Need, PAYBACK_MS } from '../scaling/demand.js';
-import { willBeMovable } from './queue/nodes/movable.js';
-import { requiresOnDemand } from './queue/nodes/on-demand.js';
-import type { Lease, TaskSpec } from './queue/task.js';
+import type { Resources } from '../hardware/resources.ts';
+import { type Need, PAYBACK_MS } from '../scaling/demand.ts';
+import { willBeMovable } from './queue/nodes/movable.ts';
+import { requiresOnDemand } from './queue/nodes/on-demand.ts';
+import type { Lease, TaskSpec } from './queue/task.ts';
 
 /** What a task asks for when it is submitted. sizes/fit.ts compares it with what a node offers. */
 export const taskNeed = ({

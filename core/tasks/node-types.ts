@@ -1,14 +1,14 @@
 /** Decides whether one of a cluster's instance types holds a whole task: its vCPUs, its memory, and its GPUs. */
-import { gpuModelsOf } from '../hardware/gpu-models.js';
-import { type InstanceSize, instanceSize, taskCapacity } from '../hardware/instance-sizes.js';
-import { holds, requestsMetBy } from '../sizes/fit.js';
-import { idleDevices } from '../sizes/gpus.js';
-import { catalogOf } from '../sizes/node-sizes.js';
-import { allowedOnDemandSlots, baseSlots } from '../spec/on-demand.js';
-import type { LaunchSpec, Spec } from '../spec/spec.js';
-import { countText, showMiB } from '../text/format.js';
-import { taskNeed } from './need.js';
-import type { TaskSpec } from './queue/task.js';
+import { gpuModelsOf } from '../hardware/gpu-models.ts';
+import { type InstanceSize, instanceSize, taskCapacity } from '../hardware/instance-sizes.ts';
+import { holds, requestsMetBy } from '../sizes/fit.ts';
+import { idleDevices } from '../sizes/gpus.ts';
+import { catalogOf } from '../sizes/node-sizes.ts';
+import { allowedOnDemandSlots, baseSlots } from '../spec/on-demand.ts';
+import type { LaunchSpec, Spec } from '../spec/spec.ts';
+import { countText, showMiB } from '../text/format.ts';
+import { taskNeed } from './need.ts';
+import type { TaskSpec } from './queue/task.ts';
 
 export interface NodeType extends Omit<InstanceSize, 'gpuMemoryMiB'> {
   /** The memory of each GPU in MiB. It is empty if that is unknown. */

@@ -1,9 +1,9 @@
 /** Explains to users what a cluster offers to the tasks of `--on-demand` and `--on-demand-after`. */
-import { catalogOf, scaledTasks } from '../sizes/node-sizes.js';
-import { allowedOnDemandSlots, baseSlots } from '../spec/on-demand.js';
-import type { Spec } from '../spec/spec.js';
-import { offersOnDemand } from './node-types.js';
-import type { TaskSpec } from './queue/task.js';
+import { catalogOf, scaledTasks } from '../sizes/node-sizes.ts';
+import { allowedOnDemandSlots, baseSlots } from '../spec/on-demand.ts';
+import type { Spec } from '../spec/spec.ts';
+import { offersOnDemand } from './node-types.ts';
+import type { TaskSpec } from './queue/task.ts';
 
 interface Restriction {
   /** The end of a sentence about the cluster. */

@@ -2,13 +2,13 @@
  * Resumes a program that needs arguments for that. The user names what it saves with a pattern, and this finds the **matches** in
  * a checkpoint. That has only what the task has written, so a file that the user has sent is never one.
  */
-import { ancestorsOf, type SavedState, withoutEdited } from './continuation/edits.js';
-import { withValues } from './queue/arrays/placeholders.js';
-import { contentIdOf } from './queue/checkpoints/manifest.js';
-import { isAtOrBelow } from './queue/files/file-names.js';
-import { metadataOf } from './queue/metadata.js';
-import type { TaskSpec } from './queue/task.js';
-import { isLog, isTemporary } from './unfinished-files.js';
+import { ancestorsOf, type SavedState, withoutEdited } from './continuation/edits.ts';
+import { withValues } from './queue/arrays/placeholders.ts';
+import { contentIdOf } from './queue/checkpoints/manifest.ts';
+import { isAtOrBelow } from './queue/files/file-names.ts';
+import { metadataOf } from './queue/metadata.ts';
+import type { TaskSpec } from './queue/task.ts';
+import { isLog, isTemporary } from './unfinished-files.ts';
 
 export interface Match {
   readonly path: string;

@@ -3,10 +3,10 @@
  * bucket, so the node enforces these rules before it acts on any field of a task. The client also checks them, to
  * report mistakes early.
  */
-import type { TasksWorkload } from '../spec/spec.js';
-import { localDataOf } from './queue/data/data-urls.js';
-import { producerOf } from './queue/fields.js';
-import type { TaskSpec } from './queue/task.js';
+import type { TasksWorkload } from '../spec/spec.ts';
+import { localDataOf } from './queue/data/data-urls.ts';
+import { producerOf } from './queue/fields.ts';
+import type { TaskSpec } from './queue/task.ts';
 
 export type TaskRules = Pick<TasksWorkload, 'environment' | 'processes'> &
   Partial<Pick<TasksWorkload, 'gpuMemoryMiB' | 'suspend'>>;

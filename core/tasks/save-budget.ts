@@ -2,7 +2,7 @@
  * Decides whether the next `synkti.checkpoint.save` gets a snapshot, and how long the program may wait for it. The manual
  * promises that waiting costs at most 10% of the program's time plus two seconds. These limits leave room for its polling.
  */
-import { MINUTE_MS, SECOND_MS } from '../units.js';
+import { MINUTE_MS, SECOND_MS } from '../units.ts';
 
 export interface SaveCosts {
   readonly count: number;

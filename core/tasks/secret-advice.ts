@@ -1,7 +1,7 @@
 /** Says what to do if a node cannot read a secret for a task. AWS's own message names only the missing permission. */
-import type { CloudError } from '../cloud/calls.js';
-import { parseSecret, VARIABLE } from '../spec/secrets.js';
-import { clusterSecretIn, setSecretCommand } from './cluster-secrets.js';
+import type { CloudError } from '../cloud/calls.ts';
+import { parseSecret, VARIABLE } from '../spec/secrets.ts';
+import { clusterSecretIn, setSecretCommand } from './cluster-secrets.ts';
 
 /** Secrets Manager adds six random letters and digits to a name. A last word in lowercase is more likely the name's own. */
 export const RANDOM_SUFFIX = /-(?![a-z]{6})[A-Za-z0-9]{6}$/;

@@ -3,7 +3,7 @@
  * half written, and a program that skips existing files takes it for finished. That is a guess, so these rules leave out the
  * files that correct programs abandon. Paths start at the checkpoint's folder.
  */
-import type { UnfinishedFile } from './queue/checkpoints/checkpoint-details.js';
+import type { UnfinishedFile } from './queue/checkpoints/checkpoint-details.ts';
 
 /** How a task has a file open, from the most harmless way on. `errors` means that it is a process's stderr. */
 export const OPEN_MODES = ['errors', 'append', 'update', 'write'] as const;

@@ -1,9 +1,9 @@
 /** Decides what the files of a running program show about its saves, and what to tell the user. Times are wall times. */
-import { SECOND_MS } from '../units.js';
-import { isAtOrBelow } from './queue/files/file-names.js';
-import { pathsText } from './queue/files/path-list.js';
-import { checkpointPathOf, hasAutomaticCheckpoints, mayLeaveFiles, outputPathOf } from './queue/files/task-folders.js';
-import type { TaskSpec } from './queue/task.js';
+import { SECOND_MS } from '../units.ts';
+import { isAtOrBelow } from './queue/files/file-names.ts';
+import { pathsText } from './queue/files/path-list.ts';
+import { checkpointPathOf, hasAutomaticCheckpoints, mayLeaveFiles, outputPathOf } from './queue/files/task-folders.ts';
+import type { TaskSpec } from './queue/task.ts';
 
 /** A file that this execution has written, or that its checkpoint has restored. */
 export interface WrittenFile {

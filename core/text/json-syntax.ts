@@ -5,7 +5,7 @@
  * A library such as jsonc-parser would not do. It recurses, so deeply nested input overflows the stack, and it points
  * beside a stray comma or backslash. Nodes also read their input with this file, and core/ imports no packages.
  */
-import { UserError } from './user-error.js';
+import { UserError } from './user-error.ts';
 
 /**
  * @param subject starts the message, for example `--trace a.json`

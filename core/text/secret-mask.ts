@@ -4,7 +4,7 @@
  * Libraries disagree on which characters they escape in a URL or in JSON, so no list of encoded forms would be complete.
  * The text is decoded instead, and a secret that turns up in any of its readings is hidden in the original.
  */
-import { jsonIn } from './json.js';
+import { jsonIn } from './json.ts';
 
 const MASK = '***';
 /** A shorter value, such as a port or the user `admin`, would hide much ordinary text. */

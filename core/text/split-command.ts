@@ -1,4 +1,4 @@
-import { UserError } from './user-error.js';
+import { UserError } from './user-error.ts';
 
 /**
  * Splits a command into arguments at spaces, and supports quotes, backslashes, and variables. It rejects other shell

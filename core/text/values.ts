@@ -1,4 +1,4 @@
-import { UserError } from './user-error.js';
+import { UserError } from './user-error.ts';
 
 /** Parses values from the command line. Error messages name the option. */
 const UNITS_MS: Readonly<Record<string, number>> = {

@@ -6,8 +6,8 @@ import {
   aws_events_targets as targets,
 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
-import { addPermissions, allow } from '../policy.js';
-import type { FallbackFunction } from './function.js';
+import { addPermissions, allow } from '../policy.ts';
+import type { FallbackFunction } from './function.ts';
 
 interface EventQueueProps {
   /** Delay before the function receives an event, so that the agent can act first. */

@@ -20,12 +20,12 @@ import {
   aws_events_targets as targets,
 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
-import { TAG_CLUSTER } from '../names.js';
-import { launchPermissions } from '../node/launch-permissions.js';
-import type { OwnCluster } from '../own-cluster.js';
-import { sendEvents } from '../storage.js';
-import { EventQueue, eventQueue } from './event-queue.js';
-import { FallbackFunction } from './function.js';
+import { TAG_CLUSTER } from '../names.ts';
+import { launchPermissions } from '../node/launch-permissions.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import { sendEvents } from '../storage.ts';
+import { EventQueue, eventQueue } from './event-queue.ts';
+import { FallbackFunction } from './function.ts';
 import {
   clearSpecPermissions,
   consolePermissions,
@@ -41,7 +41,7 @@ import {
   serviceRolePermissions,
   stackStatusPermissions,
   terminatePermissions,
-} from './permissions.js';
+} from './permissions.ts';
 
 interface FallbackProps {
   readonly subnets: readonly ec2.ISubnet[];

@@ -7,8 +7,8 @@ import {
   Validations,
 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
-import { bundleFolder } from '../bundles.js';
-import { addPermissions, allow, type Permission, roleWith } from '../policy.js';
+import { bundleFolder } from '../bundles.ts';
+import { addPermissions, allow, type Permission, roleWith } from '../policy.ts';
 
 interface FunctionProps {
   /** Folder of the bundle under `lambda/`. */

@@ -1,10 +1,10 @@
 /** Permissions of the fallback functions, except those for launches and logs. docs/permissions.md lists them. */
 import { Stack, type aws_ssm as ssm } from 'aws-cdk-lib';
-import { EVENT_SOURCE } from '../events.js';
-import { LEASE_KEY } from '../names.js';
-import { ec2Arn, serviceRoleArn, snapshotArn, specParameterArn, tagsOf } from '../node/launch-permissions.js';
-import type { OwnCluster } from '../own-cluster.js';
-import { allow, type Permission } from '../policy.js';
+import { EVENT_SOURCE } from '../events.ts';
+import { LEASE_KEY } from '../names.ts';
+import { ec2Arn, serviceRoleArn, snapshotArn, specParameterArn, tagsOf } from '../node/launch-permissions.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import { allow, type Permission } from '../policy.ts';
 
 /** Send the drain document, and no other, to nodes of this cluster. */
 export const drainPermissions = (cluster: OwnCluster, document: ssm.CfnDocument): readonly Permission[] => [

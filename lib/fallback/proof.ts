@@ -5,9 +5,9 @@
  */
 import { CfnOutput, CustomResource, Duration, Lazy } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import { withStartTimeouts } from '../failover.js';
-import type { OwnCluster } from '../own-cluster.js';
-import { type Fallback, LIFECYCLE_TIMEOUT } from './fallback.js';
+import { withStartTimeouts } from '../failover.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import { type Fallback, LIFECYCLE_TIMEOUT } from './fallback.ts';
 
 /** Same text as in core/fallback/stack.ts. */
 const PENDING = 'pending';

@@ -21,13 +21,13 @@ import {
   Token,
 } from 'aws-cdk-lib';
 import { Construct, Dependable, type IConstruct, type IDependable } from 'constructs';
-import { type InstanceRequirements, requirementsJson } from '../instance-requirements.js';
-import type { OwnCluster } from '../own-cluster.js';
-import { RELEASE } from '../release.js';
-import { clusterUid } from '../spec-json.js';
-import { splitsOverGpus } from '../vllm.js';
-import { type Fallback, LIFECYCLE_TIMEOUT } from './fallback.js';
-import { ProofWait } from './proof.js';
+import { type InstanceRequirements, requirementsJson } from '../instance-requirements.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import { RELEASE } from '../release.ts';
+import { clusterUid } from '../spec-json.ts';
+import { splitsOverGpus } from '../vllm.ts';
+import { type Fallback, LIFECYCLE_TIMEOUT } from './fallback.ts';
+import { ProofWait } from './proof.ts';
 
 const DEPLOYMENT = 'Deployment';
 /** The children of clusters that are created after the slots. */

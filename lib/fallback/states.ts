@@ -3,11 +3,11 @@
  * aws/tasks/states.ts describes what it does.
  */
 import { Duration, aws_events as events, aws_events_targets as targets } from 'aws-cdk-lib';
-import { specParameterArn } from '../node/launch-permissions.js';
-import type { OwnCluster } from '../own-cluster.js';
-import { allow, type Permission } from '../policy.js';
-import { LOG_RETENTION, sendEvents } from '../storage.js';
-import { FallbackFunction } from './function.js';
+import { specParameterArn } from '../node/launch-permissions.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import { allow, type Permission } from '../policy.ts';
+import { LOG_RETENTION, sendEvents } from '../storage.ts';
+import { FallbackFunction } from './function.ts';
 
 export function statesFunction(cluster: OwnCluster): FallbackFunction {
   const known = cluster.node.tryFindChild('States');

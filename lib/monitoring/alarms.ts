@@ -1,9 +1,9 @@
 /** Alarms that require an action by an operator. docs/runbook.md has a section for each. */
 import { aws_cloudwatch_actions as actions, aws_cloudwatch as cloudwatch, Duration } from 'aws-cdk-lib';
-import type { MonitoringOptions } from '../cluster-props.js';
-import { createAfterNodes } from '../fallback/slots.js';
-import type { OwnCluster } from '../own-cluster.js';
-import type { ClusterMetrics, Watched } from './metrics.js';
+import type { MonitoringOptions } from '../cluster-props.ts';
+import { createAfterNodes } from '../fallback/slots.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import type { ClusterMetrics, Watched } from './metrics.ts';
 
 /** A launch takes one or two minutes. After ten minutes, no replacement is on its way. */
 const EMPTY_SLOT_MINUTES = 10;

@@ -1,9 +1,9 @@
 /** The CloudWatch dashboard, in the order of an operator's headings. */
 import { AspectPriority, Aspects, aws_cloudwatch as cloudwatch, Duration } from 'aws-cdk-lib';
 import type { IConstruct } from 'constructs';
-import type { OwnCluster } from '../own-cluster.js';
-import type { Watched } from './metrics.js';
-import { actionsQuery, deploymentsQuery, incidentsQuery, sizesQuery, versionsQuery } from './queries.js';
+import type { OwnCluster } from '../own-cluster.ts';
+import type { Watched } from './metrics.ts';
+import { actionsQuery, deploymentsQuery, incidentsQuery, sizesQuery, versionsQuery } from './queries.ts';
 
 const ROW = 24;
 const HEIGHT = 6;

@@ -1,6 +1,6 @@
+import type { MetricName } from '@synkti/core/metrics';
 import { aws_cloudwatch as cloudwatch, Duration, aws_elasticloadbalancingv2 as elbv2 } from 'aws-cdk-lib';
-import type { MetricName } from '../../core/metrics.js';
-import type { Fallback } from '../fallback/fallback.js';
+import type { Fallback } from '../fallback/fallback.ts';
 
 /** Metrics of the load balancer. */
 export class ClusterMetrics {

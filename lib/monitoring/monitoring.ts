@@ -1,10 +1,10 @@
-import type { MonitoringOptions } from '../cluster-props.js';
-import type { OwnCluster } from '../own-cluster.js';
-import { report } from '../validation/finding.js';
-import { addAlarms } from './alarms.js';
-import { addDashboard } from './dashboard.js';
-import type { Watched } from './metrics.js';
-import { saveQueries } from './queries.js';
+import type { MonitoringOptions } from '../cluster-props.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import { report } from '../validation/finding.ts';
+import { addAlarms } from './alarms.ts';
+import { addDashboard } from './dashboard.ts';
+import type { Watched } from './metrics.ts';
+import { saveQueries } from './queries.ts';
 
 /** The runbook has no public address. The package contains it, so this path works in the folder of each CDK app. */
 const RUNBOOK = 'node_modules/synkti/docs/runbook.md';

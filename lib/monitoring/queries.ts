@@ -1,7 +1,7 @@
 /** Queries over the function logs, for CloudWatch Logs Insights and the dashboard. */
 import { aws_logs as logs } from 'aws-cdk-lib';
-import type { Fallback } from '../fallback/fallback.js';
-import type { OwnCluster } from '../own-cluster.js';
+import type { Fallback } from '../fallback/fallback.ts';
+import type { OwnCluster } from '../own-cluster.ts';
 
 /** Maximum number of rows in a result. */
 const MAX_ROWS = 100;

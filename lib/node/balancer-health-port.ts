@@ -1,5 +1,5 @@
 import { aws_elasticloadbalancingv2 as elbv2, Lazy, Stack } from 'aws-cdk-lib';
-import type { WrittenWorkload } from '../workload.js';
+import type { WrittenWorkload } from '../workload.ts';
 
 /**
  * Adds the port that the target group checks, if the container would not publish it otherwise. The value is lazy,

@@ -1,17 +1,17 @@
 import { Duration, Stack, type aws_s3 as s3 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
-import type { NodeSettings } from '../cluster-phases.js';
-import { ecrLocation, importRepository } from '../images.js';
-import type { OwnCluster } from '../own-cluster.js';
-import type { Permission } from '../policy.js';
-import { keepVersions } from '../storage.js';
-import { deregistrationDelayMs } from '../validation/targets.js';
-import type { Workload } from '../workload.js';
-import { CACHE_EXPIRATION, type CompileCache, compileCache } from './compile-cache.js';
-import { type BootImage, imageVolume } from './image-volume.js';
-import { pullPermissions } from './node-permissions.js';
-import { usersOfNode } from './task-users.js';
-import { type NodeFiles, nodeUserData } from './user-data.js';
+import type { NodeSettings } from '../cluster-phases.ts';
+import { ecrLocation, importRepository } from '../images.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import type { Permission } from '../policy.ts';
+import { keepVersions } from '../storage.ts';
+import { deregistrationDelayMs } from '../validation/targets.ts';
+import type { Workload } from '../workload.ts';
+import { CACHE_EXPIRATION, type CompileCache, compileCache } from './compile-cache.ts';
+import { type BootImage, imageVolume } from './image-volume.ts';
+import { pullPermissions } from './node-permissions.ts';
+import { usersOfNode } from './task-users.ts';
+import { type NodeFiles, nodeUserData } from './user-data.ts';
 
 /** Collects the files, images, and caches that a node downloads for its workloads, and writes its boot script. */
 export class BootContents {

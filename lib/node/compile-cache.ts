@@ -7,9 +7,9 @@
  */
 import { createHash } from 'node:crypto';
 import { Duration, Stack, type aws_s3 as s3 } from 'aws-cdk-lib';
-import { quote } from '../files.js';
-import { allow, type Permission } from '../policy.js';
-import type { Workload } from '../workload.js';
+import { quote } from '../files.ts';
+import { allow, type Permission } from '../policy.ts';
+import type { Workload } from '../workload.ts';
 
 export interface CompileCache {
   /** Commands before the container starts. */

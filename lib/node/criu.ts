@@ -1,10 +1,10 @@
 /** Brings the bundle of `synkti bundle-criu` to the nodes, like any other files of a workload. */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { TasksWorkload } from '../../core/spec/spec.js';
-import { FileSource, type WorkloadFiles } from '../files.js';
-import type { Open } from '../open.js';
-import type { SuspendOptions } from '../tasks-options.js';
+import type { TasksWorkload } from '@synkti/core/spec/spec';
+import { FileSource, type WorkloadFiles } from '../files.ts';
+import type { Open } from '../open.ts';
+import type { SuspendOptions } from '../tasks-options.ts';
 
 const FOLDER = '/opt/synkti/criu';
 

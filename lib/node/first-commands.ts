@@ -1,6 +1,6 @@
 /** The start of the user data: the proxy, and then the user's own commands. Both come before the first download. */
-import { quote } from '../files.js';
-import type { Machine, ProxyOptions } from '../machine.js';
+import { quote } from '../files.ts';
+import type { Machine, ProxyOptions } from '../machine.ts';
 
 export type FirstSteps = Partial<Pick<Machine, 'proxy' | 'bootCommands'>>;
 

@@ -10,11 +10,11 @@
 import { createHash } from 'node:crypto';
 import { AspectPriority, Aspects, aws_iam as iam, Lazy, Stack, Token, Validations } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import { DEFAULT_MAX_TYPES } from '../instance-requirements.js';
-import type { OwnCluster } from '../own-cluster.js';
-import { acknowledgeWildcards, type Permission } from '../policy.js';
-import { inlineLength, reportInlineLimit, reportQuota } from './policy-limits.js';
-import { INLINE_LIMIT, PolicySizes, type Statement } from './policy-size.js';
+import { DEFAULT_MAX_TYPES } from '../instance-requirements.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import { acknowledgeWildcards, type Permission } from '../policy.ts';
+import { inlineLength, reportInlineLimit, reportQuota } from './policy-limits.ts';
+import { INLINE_LIMIT, PolicySizes, type Statement } from './policy-size.ts';
 
 /** Length of an instance type's name with quotes and comma. */
 const TYPE_LENGTH = 22;

@@ -14,14 +14,14 @@
  */
 import { createHash } from 'node:crypto';
 import { aws_iam as iam, Stack } from 'aws-cdk-lib';
-import { quote } from '../files.js';
-import { IOPS_PER_MIB, type Machine, maxIops } from '../machine.js';
-import { TAG_CLUSTER, TAG_CLUSTER_UID } from '../names.js';
-import type { OwnCluster } from '../own-cluster.js';
-import { addPermissions, allow, type Permission } from '../policy.js';
-import { clusterUid } from '../spec-json.js';
-import { ec2Arn, snapshotArn, tagsOf } from './launch-permissions.js';
-import { onItself } from './node-permissions.js';
+import { quote } from '../files.ts';
+import { IOPS_PER_MIB, type Machine, maxIops } from '../machine.ts';
+import { TAG_CLUSTER, TAG_CLUSTER_UID } from '../names.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import { addPermissions, allow, type Permission } from '../policy.ts';
+import { clusterUid } from '../spec-json.ts';
+import { ec2Arn, snapshotArn, tagsOf } from './launch-permissions.ts';
+import { onItself } from './node-permissions.ts';
 
 /** An image that nodes pull before they join the cluster. */
 export interface BootImage {

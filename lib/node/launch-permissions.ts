@@ -4,12 +4,12 @@
  */
 import { type aws_ec2 as ec2, Stack } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import { resolveCapacity } from '../capacity.js';
-import type { VolumeLimits } from '../machine.js';
-import { specParameterName, TAG_CLUSTER, TAG_CLUSTER_UID } from '../names.js';
-import type { OwnCluster } from '../own-cluster.js';
-import { allow, type Permission } from '../policy.js';
-import { clusterUid } from '../spec-json.js';
+import { resolveCapacity } from '../capacity.ts';
+import type { VolumeLimits } from '../machine.ts';
+import { specParameterName, TAG_CLUSTER, TAG_CLUSTER_UID } from '../names.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import { allow, type Permission } from '../policy.ts';
+import { clusterUid } from '../spec-json.ts';
 
 /** What the role of the nodes may launch. */
 export interface LaunchLimits {

@@ -10,11 +10,11 @@ import {
   Tags,
 } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import type { Machine } from '../machine.js';
-import { GOSSIP_PORT, REQUEST_TAGS, TAG_CLUSTER, TAG_CLUSTER_UID } from '../names.js';
-import type { OwnCluster } from '../own-cluster.js';
-import { clusterUid } from '../spec-json.js';
-import { isPlainKey, type NodeTag, nodeTags } from './stack-tags.js';
+import type { Machine } from '../machine.ts';
+import { GOSSIP_PORT, REQUEST_TAGS, TAG_CLUSTER, TAG_CLUSTER_UID } from '../names.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import { clusterUid } from '../spec-json.ts';
+import { isPlainKey, type NodeTag, nodeTags } from './stack-tags.ts';
 
 interface NodeTemplate extends Machine {
   readonly cluster: string;

@@ -1,9 +1,9 @@
 /** Checks the permissions that the app grants to the cluster, as it would to an ECS task role. Only the nodes get them. */
 import { CfnResource, aws_iam as iam, Stack } from 'aws-cdk-lib';
 import type { IConstruct } from 'constructs';
-import type { OwnCluster } from '../own-cluster.js';
-import type { Finding } from '../validation/finding.js';
-import type { Workload } from '../workload.js';
+import type { OwnCluster } from '../own-cluster.ts';
+import type { Finding } from '../validation/finding.ts';
+import type { Workload } from '../workload.ts';
 
 /** Session Manager's own agent uses these. */
 const OF_SSM_AGENT = /^(ssmmessages:|ec2messages:|ssm:UpdateInstanceInformation$|AmazonSSMManagedInstanceCore$)/;

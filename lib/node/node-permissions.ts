@@ -4,11 +4,11 @@
  */
 import type { aws_ec2 as ec2, aws_ecr as ecr, aws_iam as iam, aws_logs as logs } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import type { FallbackFunction } from '../fallback/function.js';
-import { OWN_TAGS } from '../names.js';
-import type { OwnCluster } from '../own-cluster.js';
-import { addPermissions, allow, type Permission } from '../policy.js';
-import { ec2Arn, type LaunchLimits, launchPermissions } from './launch-permissions.js';
+import type { FallbackFunction } from '../fallback/function.ts';
+import { OWN_TAGS } from '../names.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import { addPermissions, allow, type Permission } from '../policy.ts';
+import { ec2Arn, type LaunchLimits, launchPermissions } from './launch-permissions.ts';
 
 /** Permissions of every node, for all types of workloads. */
 export const nodePermissions = (

@@ -1,6 +1,7 @@
 /** The ports on which the replicas of a workload reach each other. */
+
+import type { PortRange } from '@synkti/core/spec/spec';
 import type { aws_ec2 as ec2 } from 'aws-cdk-lib';
-import type { PortRange } from '../../core/spec/spec.js';
 
 /** Allows the ports between the nodes of the cluster, and from nowhere else. */
 export function allowPeerPorts(group: ec2.ISecurityGroup, workload: string, ports: readonly ec2.Port[] = []): void {

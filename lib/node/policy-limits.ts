@@ -1,8 +1,8 @@
 /** Reports at synth that the node role exceeds a limit of IAM. The lengths are estimates, and a quota can be raised. */
 
 import { Annotations, aws_iam as iam, Stack } from 'aws-cdk-lib';
-import type { OwnCluster } from '../own-cluster.js';
-import { INLINE_LIMIT, MANAGED_LIMIT, type PolicySizes } from './policy-size.js';
+import type { OwnCluster } from '../own-cluster.ts';
+import { INLINE_LIMIT, MANAGED_LIMIT, type PolicySizes } from './policy-size.ts';
 
 /** The default quota of managed policies for a role. */
 const POLICY_QUOTA = 10;

@@ -6,10 +6,10 @@
  */
 import { AspectPriority, Aspects, aws_ecr as ecr, type aws_iam as iam, Stack } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import { ecrLocation, repositoryArn } from '../images.js';
-import type { OwnCluster } from '../own-cluster.js';
-import { addPermissions, allow } from '../policy.js';
-import type { Workload } from '../workload.js';
+import { ecrLocation, repositoryArn } from '../images.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import { addPermissions, allow } from '../policy.ts';
+import type { Workload } from '../workload.ts';
 
 interface Repository {
   readonly repositoryName: string;

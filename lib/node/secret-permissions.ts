@@ -3,7 +3,7 @@
  * for tasks (agent/start/task-secrets.ts). IAM knows them by their user agent, which a task cannot choose.
  */
 import type { aws_iam as iam } from 'aws-cdk-lib';
-import type { OwnCluster } from '../own-cluster.js';
+import type { OwnCluster } from '../own-cluster.ts';
 
 /**
  * The first secrets are in the default policy of the node role. If an upgrade moved them, running nodes could not read

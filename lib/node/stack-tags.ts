@@ -3,8 +3,8 @@
  * agents launch the nodes. A tag is left out if it could break an app that deploys without it.
  */
 import { Aspects, type aws_ec2 as ec2, RemoveTag, Stack, Tag, TagManager, Token } from 'aws-cdk-lib';
-import { REQUEST_TAGS } from '../names.js';
-import type { Finding } from '../validation/finding.js';
+import { REQUEST_TAGS } from '../names.ts';
+import type { Finding } from '../validation/finding.ts';
 
 export interface NodeTag {
   readonly Key: string;

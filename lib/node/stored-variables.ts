@@ -7,12 +7,12 @@
  */
 import { AspectPriority, Aspects, CustomResource, type aws_iam as iam, RemovalPolicy, Stack } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import { LIFECYCLE_TIMEOUT } from '../fallback/fallback.js';
-import type { FallbackFunction } from '../fallback/function.js';
-import type { OwnCluster } from '../own-cluster.js';
-import { addPermissions, allow } from '../policy.js';
-import { textLength } from '../spec-size.js';
-import type { WrittenWorkload } from '../workload.js';
+import { LIFECYCLE_TIMEOUT } from '../fallback/fallback.ts';
+import type { FallbackFunction } from '../fallback/function.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import { addPermissions, allow } from '../policy.ts';
+import { textLength } from '../spec-size.ts';
+import type { WrittenWorkload } from '../workload.ts';
 
 /** The length of the field `variablesDigest` in JSON, which replaces the variables of a workload. */
 const DIGEST_BYTES = 85;

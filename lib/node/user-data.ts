@@ -1,10 +1,10 @@
-import type { AgentAsset } from '../bundles.js';
-import { type BoundFiles, quote } from '../files.js';
-import type { CompileCache } from './compile-cache.js';
-import { REDIRECT_PACKAGES, REDIRECT_SETTINGS } from './credentials-redirect.js';
-import { type FirstSteps, file, firstCommands } from './first-commands.js';
-import type { BootImage, ImageVolume } from './image-volume.js';
-import { createTaskUsers, type TaskUsers, taskPackages, taskSettings } from './task-users.js';
+import type { AgentAsset } from '../bundles.ts';
+import { type BoundFiles, quote } from '../files.ts';
+import type { CompileCache } from './compile-cache.ts';
+import { REDIRECT_PACKAGES, REDIRECT_SETTINGS } from './credentials-redirect.ts';
+import { type FirstSteps, file, firstCommands } from './first-commands.ts';
+import type { BootImage, ImageVolume } from './image-volume.ts';
+import { createTaskUsers, type TaskUsers, taskPackages, taskSettings } from './task-users.ts';
 
 export interface NodeSetup extends FirstSteps {
   readonly agent: AgentAsset;

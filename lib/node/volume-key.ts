@@ -7,8 +7,8 @@
  */
 import { Annotations, aws_iam as iam, type aws_kms as kms, Stack } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import { addPermissions, allow, type Permission } from '../policy.js';
-import { serviceRoleArn } from './launch-permissions.js';
+import { addPermissions, allow, type Permission } from '../policy.ts';
+import { serviceRoleArn } from './launch-permissions.ts';
 
 const USE = [
   'kms:Decrypt',

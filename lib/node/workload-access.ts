@@ -1,12 +1,12 @@
 import { AspectPriority, Aspects, type aws_iam as iam } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import type { OwnCluster } from '../own-cluster.js';
-import { report } from '../validation/finding.js';
-import type { Workload, WrittenWorkload } from '../workload.js';
-import { grantProblems } from './node-grants.js';
-import { allowPullThrough } from './pull-through.js';
-import { SecretPermissions } from './secret-permissions.js';
-import { bindRole } from './workload-roles.js';
+import type { OwnCluster } from '../own-cluster.ts';
+import { report } from '../validation/finding.ts';
+import type { Workload, WrittenWorkload } from '../workload.ts';
+import { grantProblems } from './node-grants.ts';
+import { allowPullThrough } from './pull-through.ts';
+import { SecretPermissions } from './secret-permissions.ts';
+import { bindRole } from './workload-roles.ts';
 
 /** Gives the workloads of a cluster their roles, secrets, and cached images. */
 export class WorkloadAccess {

@@ -4,10 +4,10 @@
  */
 import { Annotations, Aspects, aws_iam as iam, Stack, Tags, Token } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import type { OwnCluster } from '../own-cluster.js';
-import { acknowledgeWildcards, addPermissions, allow, roleWith } from '../policy.js';
-import type { Workload } from '../workload.js';
-import { keepContainerPermissions } from './former-permissions.js';
+import type { OwnCluster } from '../own-cluster.ts';
+import { acknowledgeWildcards, addPermissions, allow, roleWith } from '../policy.ts';
+import type { Workload } from '../workload.ts';
+import { keepContainerPermissions } from './former-permissions.ts';
 
 /**
  * The tag of a node role, with the name of its cluster. A role outside the stack trusts this tag instead of an ARN, because

@@ -5,9 +5,9 @@
  */
 import { aws_ec2 as ec2, aws_elasticloadbalancingv2 as elbv2, Stack, Token } from 'aws-cdk-lib';
 import { Dependable } from 'constructs';
-import type { OwnCluster } from '../own-cluster.js';
-import type { Facts } from './facts.js';
-import type { Finding } from './finding.js';
+import type { OwnCluster } from '../own-cluster.ts';
+import type { Facts } from './facts.ts';
+import type { Finding } from './finding.ts';
 
 export function* balancerAccessProblems(cluster: OwnCluster, { registered }: Facts): Generator<Finding> {
   for (const { targets, workload } of registered) {

@@ -1,5 +1,5 @@
 /** The types that many options have, for the checks in types.ts. */
-import { having, listOf, text } from './types.js';
+import { having, listOf, text } from './types.ts';
 
 export const duration = having('toMilliseconds', 'a Duration, such as Duration.seconds(30)');
 export const size = having('toMebibytes', 'a Size, such as Size.mebibytes(512)');

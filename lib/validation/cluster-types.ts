@@ -1,14 +1,14 @@
 /** The types of a cluster's properties, for the checks in types.ts, and advice for those of other constructs. */
-import type { CapacityOptions, ScheduledCapacity } from '../capacity.js';
-import type { MonitoringOptions, SynktiClusterProps } from '../cluster-props.js';
-import type { DeploymentOptions } from '../deployment-options.js';
-import type { FailoverOptions } from '../failover.js';
-import type { InstanceRequirements } from '../instance-requirements.js';
-import type { TaskSize } from '../instance-sizes.js';
-import type { MachineOptions, ProxyOptions } from '../machine.js';
-import type { Scaling, ScalingOptions } from '../scaling.js';
-import { duration, instanceTypes, size, texts } from './cdk-types.js';
-import { type Finding, within } from './finding.js';
+import type { CapacityOptions, ScheduledCapacity } from '../capacity.ts';
+import type { MonitoringOptions, SynktiClusterProps } from '../cluster-props.ts';
+import type { DeploymentOptions } from '../deployment-options.ts';
+import type { FailoverOptions } from '../failover.ts';
+import type { InstanceRequirements } from '../instance-requirements.ts';
+import type { TaskSize } from '../instance-sizes.ts';
+import type { MachineOptions, ProxyOptions } from '../machine.ts';
+import type { Scaling, ScalingOptions } from '../scaling.ts';
+import { duration, instanceTypes, size, texts } from './cdk-types.ts';
+import { type Finding, within } from './finding.ts';
 import {
   boolean,
   checkTypes,
@@ -20,7 +20,7 @@ import {
   type Properties,
   required,
   text,
-} from './types.js';
+} from './types.ts';
 
 const requirements = objectOf<InstanceRequirements>({
   vCpuMin: required(number),

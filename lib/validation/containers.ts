@@ -1,7 +1,7 @@
 /** Finds container settings, sidecars, and health checks that agents or Docker would reject. */
 import { type Duration, SizeRoundingBehavior, Token } from 'aws-cdk-lib';
-import { type Container, programOf } from '../container.js';
-import type { CommandHealthCheck, HealthCheck, Sidecar } from '../workload-options.js';
+import { type Container, programOf } from '../container.ts';
+import type { CommandHealthCheck, HealthCheck, Sidecar } from '../workload-options.ts';
 
 /** The limit of the parser of the spec. An ECS task also has at most ten containers. */
 const MAX_SIDECARS = 9;

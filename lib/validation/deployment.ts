@@ -1,10 +1,10 @@
 /** Checks the property `deployment`, and the alarms that were added to it. */
 import { type aws_cloudwatch as cloudwatch, Duration, Stack, Token, TokenComparison } from 'aws-cdk-lib';
-import { ADVISED_BAKE_TIME, MAX_ALARMS } from '../deployment.js';
-import { maxBakeTime } from '../fallback/proof.js';
-import type { OwnCluster } from '../own-cluster.js';
-import type { Facts } from './facts.js';
-import type { Finding } from './finding.js';
+import { ADVISED_BAKE_TIME, MAX_ALARMS } from '../deployment.ts';
+import { maxBakeTime } from '../fallback/proof.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import type { Facts } from './facts.ts';
+import type { Finding } from './finding.ts';
 
 /** An alarm with periods of one minute needs about this long to notice the errors of the last nodes. */
 const ALARM_DELAY = Duration.minutes(3);

@@ -1,9 +1,9 @@
 /** Finds mistakes in `capacity.maxTaskDisk`. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Stack } from 'aws-cdk-lib';
-import { type Machine, rootVolumeSpec, volumeLimits } from '../machine.js';
-import type { Facts } from './facts.js';
-import type { Finding } from './finding.js';
+import { type Machine, rootVolumeSpec, volumeLimits } from '../machine.ts';
+import type { Facts } from './facts.ts';
+import type { Finding } from './finding.ts';
 
 /** The largest gp3 volume. */
 const MAX_VOLUME_GIB = 65_536;

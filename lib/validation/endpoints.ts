@@ -3,11 +3,11 @@
  * terminates at its boot.
  */
 import { aws_ec2 as ec2, Stack, Token, TokenComparison } from 'aws-cdk-lib';
-import { ecrLocation } from '../images.js';
-import { cachedRepositories } from '../node/pull-through.js';
-import type { OwnCluster } from '../own-cluster.js';
-import type { Facts } from './facts.js';
-import type { Finding } from './finding.js';
+import { ecrLocation } from '../images.ts';
+import { cachedRepositories } from '../node/pull-through.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import type { Facts } from './facts.ts';
+import type { Finding } from './finding.ts';
 
 export function* endpointProblems(cluster: OwnCluster, facts: Facts): Generator<Finding> {
   const { props, subnets, workloads } = facts;

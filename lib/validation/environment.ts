@@ -1,8 +1,9 @@
 /** Finds mistakes in the environment variables and secrets of a workload or a sidecar. */
+
+import { hasPassword, isSecretVariable } from '@synkti/core/text/credentials';
 import { type Stack, Token } from 'aws-cdk-lib';
-import { hasPassword, isSecretVariable } from '../../core/text/credentials.js';
-import type { Sidecar } from '../workload-options.js';
-import type { Finding } from './finding.js';
+import type { Sidecar } from '../workload-options.ts';
+import type { Finding } from './finding.ts';
 
 export function* environmentProblems(
   stack: Stack,

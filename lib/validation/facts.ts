@@ -1,10 +1,10 @@
 import type { aws_ec2 as ec2, aws_elasticloadbalancingv2 as elbv2 } from 'aws-cdk-lib';
-import type { Capacity } from '../capacity.js';
-import type { SynktiClusterProps } from '../cluster-props.js';
-import type { Deployment } from '../deployment.js';
-import type { Machine } from '../machine.js';
-import type { Scaling } from '../scaling.js';
-import type { Workload } from '../workload.js';
+import type { Capacity } from '../capacity.ts';
+import type { SynktiClusterProps } from '../cluster-props.ts';
+import type { Deployment } from '../deployment.ts';
+import type { Machine } from '../machine.ts';
+import type { Scaling } from '../scaling.ts';
+import type { Workload } from '../workload.ts';
 
 /** What the validation knows about a cluster. */
 export interface Facts {

@@ -1,6 +1,6 @@
 /** Finds instance types without enough GPU memory for a workload. */
 import { type aws_ec2 as ec2, SizeRoundingBehavior } from 'aws-cdk-lib';
-import type { Workload } from '../workload.js';
+import type { Workload } from '../workload.ts';
 
 /**
  * Memory of one GPU in MiB, by family, as EC2 describes it.

@@ -1,8 +1,8 @@
 /** Finds images that nodes could not pull or run. */
 import { aws_ec2 as ec2, type Stack } from 'aws-cdk-lib';
-import type { Container } from '../container.js';
-import { assetArchitecture, ecrLocation, visibleName } from '../images.js';
-import type { Finding } from './finding.js';
+import type { Container } from '../container.ts';
+import { assetArchitecture, ecrLocation, visibleName } from '../images.ts';
+import type { Finding } from './finding.ts';
 
 /** @param architecture that of the nodes */
 export function* imageProblems(

@@ -1,7 +1,7 @@
 /** Finds misspelled instance types. These are no errors, because EC2 can be newer than the installed CDK. */
 import { aws_ec2 as ec2, Token } from 'aws-cdk-lib';
-import type { Finding } from './finding.js';
-import { nearest } from './types.js';
+import type { Finding } from './finding.ts';
+import { nearest } from './types.ts';
 
 const SIZES: readonly string[] = Object.values(ec2.InstanceSize);
 const FAMILIES: readonly string[] = Object.values(ec2.InstanceClass);

@@ -1,11 +1,11 @@
 /** Finds mistakes in the proxy and the security groups, GPU types that would fail later, and avoidable NAT charges. */
 import { aws_ec2 as ec2, Token } from 'aws-cdk-lib';
-import type { Capacity } from '../capacity.js';
-import type { MachineOptions } from '../machine.js';
-import type { OwnCluster } from '../own-cluster.js';
-import { splitsOverGpus } from '../vllm.js';
-import type { Finding } from './finding.js';
-import { gpuCount } from './gpu-memory.js';
+import type { Capacity } from '../capacity.ts';
+import type { MachineOptions } from '../machine.ts';
+import type { OwnCluster } from '../own-cluster.ts';
+import { splitsOverGpus } from '../vllm.ts';
+import type { Finding } from './finding.ts';
+import { gpuCount } from './gpu-memory.ts';
 
 /** The default quota for a network interface. */
 const MAX_GROUPS = 5;

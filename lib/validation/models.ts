@@ -1,9 +1,9 @@
 /** Says if the nodes of a model can get different context lengths. Making them equal would shorten some, so users decide. */
-import type { Capacity } from '../capacity.js';
-import { lastFlag, splitsOverGpus } from '../vllm.js';
-import type { Workload } from '../workload.js';
-import type { Finding } from './finding.js';
-import { gpuCount, gpuMemoryMiB } from './gpu-memory.js';
+import type { Capacity } from '../capacity.ts';
+import { lastFlag, splitsOverGpus } from '../vllm.ts';
+import type { Workload } from '../workload.ts';
+import type { Finding } from './finding.ts';
+import { gpuCount, gpuMemoryMiB } from './gpu-memory.ts';
 
 /** With `--max-model-len=auto`, each node takes the longest context that fits into its own GPUs. */
 export function* contextProblems(workload: Workload, { types }: Capacity): Generator<Finding> {

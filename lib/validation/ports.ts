@@ -1,10 +1,10 @@
 /** Finds ports that a node cannot open for its workloads. */
-import type { PortRange } from '../../core/spec/spec.js';
-import { GOSSIP_PORT } from '../names.js';
-import { portRange } from '../node/peer-ports.js';
-import type { Workload } from '../workload.js';
-import { isPort } from './containers.js';
-import type { Finding } from './finding.js';
+import type { PortRange } from '@synkti/core/spec/spec';
+import { GOSSIP_PORT } from '../names.ts';
+import { portRange } from '../node/peer-ports.ts';
+import type { Workload } from '../workload.ts';
+import { isPort } from './containers.ts';
+import type { Finding } from './finding.ts';
 
 /** Docker starts a proxy process for each published port. */
 const MAX_PUBLISHED = 100;

@@ -4,9 +4,9 @@
  */
 import { aws_elasticloadbalancingv2 as elbv2, Stack } from 'aws-cdk-lib';
 import { type Construct, Dependable, type IConstruct } from 'constructs';
-import { hasKey, limitsPaths, unsetKeyVariable } from '../model-paths.js';
-import type { Workload } from '../workload.js';
-import { type Finding, isAcknowledged } from './finding.js';
+import { hasKey, limitsPaths, unsetKeyVariable } from '../model-paths.ts';
+import type { Workload } from '../workload.ts';
+import { type Finding, isAcknowledged } from './finding.ts';
 
 const ID = 'synkti:publicModel';
 const LOGINS = ['authenticate-oidc', 'authenticate-cognito', 'jwt-validation'];

@@ -1,6 +1,6 @@
 /** Finds requirements that no instance type meets, or that do not fit the workloads. */
 import { aws_ec2 as ec2, type Size, Token } from 'aws-cdk-lib';
-import { type InstanceRequirements, makerOf, makersOf, requireGpu } from '../instance-requirements.js';
+import { type InstanceRequirements, makerOf, makersOf, requireGpu } from '../instance-requirements.ts';
 
 /** Maximum GiB per vCPU over all types, such as x2iedn. */
 const MAX_MEMORY = 32;

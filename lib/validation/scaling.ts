@@ -1,8 +1,8 @@
 /** Finds mistakes in `scaling` and in the limits of `capacity`. */
 import { Token } from 'aws-cdk-lib';
-import type { Capacity, CapacityOptions } from '../capacity.js';
-import { dayOf, minuteOf, type Scaling } from '../scaling.js';
-import type { Workload } from '../workload.js';
+import type { Capacity, CapacityOptions } from '../capacity.ts';
+import { dayOf, minuteOf, type Scaling } from '../scaling.ts';
+import type { Workload } from '../workload.ts';
 
 export function* scalingProblems(
   options: CapacityOptions,

@@ -1,9 +1,9 @@
 /** Finds mistakes in `capacity.largestTask` and `capacity.totalVCpuMax`, and instance types that do not go together. */
 import { Token } from 'aws-cdk-lib';
-import { hasGpu } from '../capacity.js';
-import { taskLimit, vCpusFor, vCpusOf } from '../instance-sizes.js';
-import type { Facts } from './facts.js';
-import { counted, type Finding } from './finding.js';
+import { hasGpu } from '../capacity.ts';
+import { taskLimit, vCpusFor, vCpusOf } from '../instance-sizes.ts';
+import type { Facts } from './facts.ts';
+import { counted, type Finding } from './finding.ts';
 
 /** The limit of the parser of the spec. */
 const MAX_TOTAL_VCPUS = 1_000_000;

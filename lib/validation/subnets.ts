@@ -1,8 +1,8 @@
 /** Validates the zones and the addresses of a cluster's subnets. */
 import { aws_ec2 as ec2, Stack, Token } from 'aws-cdk-lib';
-import type { OwnCluster } from '../own-cluster.js';
-import type { Facts } from './facts.js';
-import type { Finding } from './finding.js';
+import type { OwnCluster } from '../own-cluster.ts';
+import type { Facts } from './facts.ts';
+import type { Finding } from './finding.ts';
 
 export function* subnetProblems(cluster: OwnCluster, { props, subnets }: Facts): Generator<Finding> {
   const stack = Stack.of(cluster);

@@ -1,8 +1,8 @@
 /** Finds target groups that cannot contain the nodes, or whose timeouts do not fit into an interruption notice. */
 import { aws_elasticloadbalancingv2 as elbv2, Stack } from 'aws-cdk-lib';
-import { DEREGISTRATION_DELAY, withDefaultDelay } from '../load-balancing.js';
-import type { Workload } from '../workload.js';
-import type { Finding } from './finding.js';
+import { DEREGISTRATION_DELAY, withDefaultDelay } from '../load-balancing.ts';
+import type { Workload } from '../workload.ts';
+import type { Finding } from './finding.ts';
 
 const NOTICE_S = 120;
 /** A health check must reach its verdict within this time. */

@@ -3,7 +3,7 @@
  * wrong type throws before the construct uses it. An unknown property only gets advice, because TypeScript allows it
  * in an object that is not a literal.
  */
-import type { Finding } from './finding.js';
+import type { Finding } from './finding.ts';
 
 /** The type of an option. */
 export interface Type {

@@ -1,8 +1,8 @@
 /** The types of the options of workloads, for the checks in types.ts, and advice for the properties of ECS. */
 import type { aws_ecs as ecs } from 'aws-cdk-lib';
-import type { WorkloadFiles } from '../files.js';
-import type { SuspendOptions, TaskImage, TasksOptions } from '../tasks-options.js';
-import type { VllmOptions } from '../vllm.js';
+import type { WorkloadFiles } from '../files.ts';
+import type { SuspendOptions, TaskImage, TasksOptions } from '../tasks-options.ts';
+import type { VllmOptions } from '../vllm.ts';
 import type {
   CommonContainerSettings,
   ContainerOptions,
@@ -11,8 +11,8 @@ import type {
   ProcessOptions,
   Sidecar,
   WorkloadOptions,
-} from '../workload-options.js';
-import { bucketType, duration, secretType, size, texts } from './cdk-types.js';
+} from '../workload-options.ts';
+import { bucketType, duration, secretType, size, texts } from './cdk-types.ts';
 import {
   boolean,
   having,
@@ -24,7 +24,7 @@ import {
   required,
   type Type,
   text,
-} from './types.js';
+} from './types.ts';
 
 const words = listOf(text, "an array with one string for each word, such as ['node', 'server.js']");
 const environment = mapOf(text);

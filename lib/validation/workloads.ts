@@ -1,9 +1,9 @@
 /** Finds workload options that agents would reject. */
 import type { Duration, Stack } from 'aws-cdk-lib';
-import type { Container } from '../container.js';
-import { ALL_GPUS, lastFlag } from '../vllm.js';
-import type { Workload } from '../workload.js';
-import { type ContainerOptions, type Sidecar, StopWhen, type WorkloadOptions } from '../workload-options.js';
+import type { Container } from '../container.ts';
+import { ALL_GPUS, lastFlag } from '../vllm.ts';
+import type { Workload } from '../workload.ts';
+import { type ContainerOptions, type Sidecar, StopWhen, type WorkloadOptions } from '../workload-options.ts';
 import {
   healthProblems,
   isPath,
@@ -13,14 +13,14 @@ import {
   settingProblems,
   sidecarListProblems,
   sidecarProblems,
-} from './containers.js';
-import { environmentProblems } from './environment.js';
-import type { Facts } from './facts.js';
-import { counted, type Finding, within } from './finding.js';
-import { imageProblems } from './images.js';
-import { contextProblems } from './models.js';
-import { localhostProblems, peerPortProblems, portConflicts } from './ports.js';
-import { MIGRATIONS } from './workload-types.js';
+} from './containers.ts';
+import { environmentProblems } from './environment.ts';
+import type { Facts } from './facts.ts';
+import { counted, type Finding, within } from './finding.ts';
+import { imageProblems } from './images.ts';
+import { contextProblems } from './models.ts';
+import { localhostProblems, peerPortProblems, portConflicts } from './ports.ts';
+import { MIGRATIONS } from './workload-types.ts';
 
 export function* workloadProblems(stack: Stack, facts: Facts): Generator<Finding> {
   const { workloads } = facts;

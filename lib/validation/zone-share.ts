@@ -1,6 +1,6 @@
 import { Token } from 'aws-cdk-lib';
-import type { Facts } from './facts.js';
-import { counted, type Finding } from './finding.js';
+import type { Facts } from './facts.ts';
+import { counted, type Finding } from './finding.ts';
 
 export function* zoneShareProblems({ capacity, subnets, workloads }: Facts): Generator<Finding> {
   const { maxZoneSpotPercent: percent, onDemandAfter, onDemandBase, desired, min, max } = capacity;

@@ -1,4 +1,4 @@
-"""Talks to the one Node.js process that serves this program: see tools/cli/python/main.ts."""
+"""Talks to the one Node.js process that serves this program: see packages/cli/src/python/main.ts."""
 
 from __future__ import annotations
 

@@ -21,7 +21,7 @@ _PRECEDENCE: tuple[State, ...] = ("running", "waiting", "failed", "canceled", "d
 
 
 class TaskState(TypedDict):
-    """The state of one task, as Node.js reports it. tools/cli/python/tasks.ts has the same fields."""
+    """The state of one task, as Node.js reports it. packages/cli/src/python/tasks.ts has the same fields."""
 
     id: str
     state: State

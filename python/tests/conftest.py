@@ -83,7 +83,7 @@ RELEASES = ["0.7.0", "0.8.0", "0.9.0", "0.10.0"]
 @pytest.fixture(scope="session", params=RELEASES)
 def release(request):
     """The folder with the built package of an earlier release. Its code comes from the history of Git."""
-    command = ["node", "--import", "tsx", "test/released/build.ts", request.param]
+    command = ["node", "test/released/build.ts", request.param]
     built = subprocess.run(
         command, cwd=Path(__file__).parents[2], env=OUTER_ENVIRONMENT, text=True, capture_output=True
     )

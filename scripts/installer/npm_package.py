@@ -15,11 +15,11 @@ from pathlib import Path
 
 from python_project import ROOT
 
-SOURCES = "agent aws bin core docs examples lambda lib python scripts tools *.json *.md *.toml index.ts LICENSE .npmrc"
-IGNORED = shutil.ignore_patterns("node_modules", "cdk.out", "__pycache__", ".*_cache", ".venv")
+SOURCES = "agent aws bin core docs examples lambda lib packages python scripts *.json *.md *.toml index.ts LICENSE .npmrc"
+IGNORED = shutil.ignore_patterns("node_modules", "test", "cdk.out", "__pycache__", ".*_cache", ".venv")
 # Only tests, checks, and the full wheel need these packages.
 UNUSED = re.compile(
-    r"@(biomejs|cloud-copilot|vitest)/.*|jsii.*|aws-cdk|cdk-nag|fast-check|knip|openai|playwright-core|vitest"
+    r"@(biomejs|cloud-copilot|vitest)/.*|jsii.*|aws-cdk|cdk-nag|fast-check|knip|openai|playwright-core|tsx|vitest"
 )
 
 
@@ -53,6 +53,7 @@ def build_package(work: Path) -> Path:
         for project in ["tsconfig.build.json", "tsconfig.jsii.json"]:
             run(work, f"node_modules/.bin/tsc --project {project} --noCheck")
         bundled.result()
+    run(work, "node scripts/link-compiled.ts")
     run(work, "npm pack --ignore-scripts --loglevel=error --pack-destination .")
     return next(work.glob("*.tgz"))
 
@@ -62,6 +63,9 @@ def install_tools(work: Path) -> None:
     package = json.loads((work / "package.json").read_bytes())
     tools = {name: version for name, version in package["devDependencies"].items() if not UNUSED.fullmatch(name)}
     (work / "package.json").write_text(json.dumps({**package, "devDependencies": tools}))
+    for pattern in package["workspaces"]:
+        for manifest in work.glob(f"{pattern}/package.json"):
+            manifest.write_text(json.dumps({**json.loads(manifest.read_bytes()), "devDependencies": {}}))
     add_addresses(work)
     command = "npm ci --include=dev --include=optional --ignore-scripts --no-audit --no-fund --loglevel=error"
     if subprocess.run(command.split(), cwd=work).returncode != 0:

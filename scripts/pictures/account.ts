@@ -1,5 +1,5 @@
 /** What a `SynktiCluster` puts into an AWS account. */
-import { arrow, box, frame, picture, text } from './svg.js';
+import { arrow, box, frame, picture, text } from './svg.ts';
 
 const node = (x: number, zone: string): string[] => [
   frame([x, 160, 180, 150], 'plain', `Spot node in zone ${zone}`),

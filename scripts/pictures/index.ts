@@ -1,6 +1,6 @@
-import { account } from './account.js';
-import { task } from './task.js';
-import { timeline } from './timeline.js';
+import { account } from './account.ts';
+import { task } from './task.ts';
+import { timeline } from './timeline.ts';
 
 /** The drawings of the manual, by their names in docs/images. */
 export const pictures = (): Readonly<Record<string, string>> => ({

@@ -1,5 +1,5 @@
 /** The states of a task, as `synkti tasks` shows them. */
-import { arrow, box, picture, text } from './svg.js';
+import { arrow, box, picture, text } from './svg.ts';
 
 export const task = (): string =>
   picture('The life of a task', 880, 400, [

@@ -1,10 +1,10 @@
 /** How each kind of workload uses an interruption notice. The times come from the functions that plan a drain on a node. */
-import { planDrain, signalAfterMs } from '../../core/drain/plan.js';
-import { settleMsOf } from '../../core/placement/evacuate.js';
-import { DEFAULT_POLICY } from '../../core/spec/policy.js';
-import { DEFAULT_STOP_TIMEOUT_MS } from '../../core/tasks/queue/task.js';
-import { stopTimes } from '../../core/tasks/worker/drain/stop-times.js';
-import { type Color, line, picture, rectangle, text } from './svg.js';
+import { planDrain, signalAfterMs } from '@synkti/core/drain/plan';
+import { settleMsOf } from '@synkti/core/placement/evacuate';
+import { DEFAULT_POLICY } from '@synkti/core/spec/policy';
+import { DEFAULT_STOP_TIMEOUT_MS } from '@synkti/core/tasks/queue/task';
+import { stopTimes } from '@synkti/core/tasks/worker/drain/stop-times';
+import { type Color, line, picture, rectangle, text } from './svg.ts';
 
 const NOTICE_S = 120;
 

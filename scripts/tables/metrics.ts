@@ -1,6 +1,6 @@
 /** Writes the page that lists the cluster's metrics, with the comments of core/metrics.ts as their meanings. */
 import { readFileSync } from 'node:fs';
-import { METRICS, type MetricName } from '../../core/metrics.js';
+import { METRICS, type MetricName } from '@synkti/core/metrics';
 
 const source = readFileSync(new URL('../../core/metrics.ts', import.meta.url), 'utf8');
 const FIRST_OF_DASHBOARD: MetricName = 'OutdatedNodes';

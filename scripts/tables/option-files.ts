@@ -1,11 +1,11 @@
 /** Makes source files from the table of task options, for the construct, the public types, and Python. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Property } from '../../core/tasks/queue/input/options/row.js';
-import { TASK_OPTIONS } from '../../core/tasks/queue/input/task-options.js';
-import { FEATURES } from '../../core/tasks/queue/nodes/features.js';
-import { wrap } from '../../tools/client/layout.js';
-import { RUN_OPTIONS } from '../../tools/client/tasks/submit/run-options.js';
+import { wrap } from '@synkti/client/terminal';
+import type { Property } from '@synkti/core/tasks/queue/input/options/row';
+import { TASK_OPTIONS } from '@synkti/core/tasks/queue/input/task-options';
+import { FEATURES } from '@synkti/core/tasks/queue/nodes/features';
+import { RUN_OPTIONS } from '@synkti/jobs/submit';
 
 const GENERATED = 'scripts/task-options.ts generates this file.';
 const FEATURES_FILE = 'core/tasks/queue/nodes/features.ts';
@@ -61,7 +61,7 @@ export function optionFiles(): ReadonlyMap<string, string> {
         "A batch task, with the same fields as a line of a file for `synkti submit`: docs/task-reference.md describes them. Set either `command` or `image`. Values can come from the input of a state, such as `sfn.JsonPath.stringAt('$.rate')`.",
         [...inStates, ['checkpointPause', CHECKPOINT_PAUSE]],
       ),
-      'tools/temporary/task-options.ts': interfaceFile(
+      'lib/temporary/task-options.ts': interfaceFile(
         'TaskOptions',
         'A batch task, with the same fields as a line of a task file: see docs/task-reference.md. Set either `command` or `image`.',
         TASK_OPTIONS.map(([name, { api }]) => [name, api]),

@@ -1,7 +1,7 @@
 /** Makes docs/roles.md from the policies that the construct synthesizes. */
 import type { Stack } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
-import { CLUSTER, stackWithEveryOption, stackWithoutOptions } from './sample-stacks.js';
+import { CLUSTER, stackWithEveryOption, stackWithoutOptions } from './sample-stacks.ts';
 
 interface Statement {
   readonly Action: readonly string[];

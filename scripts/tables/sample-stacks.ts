@@ -19,7 +19,7 @@ import {
   aws_sqs as sqs,
   aws_ssm as ssm,
 } from 'aws-cdk-lib';
-import { FileSource, ModelWeights, Scaling, SynktiCluster, SynktiSubmitTask, Workload } from '../../lib/index.js';
+import { FileSource, ModelWeights, Scaling, SynktiCluster, SynktiSubmitTask, Workload } from '../../lib/index.ts';
 
 export const CLUSTER = 'sample-name';
 

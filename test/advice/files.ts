@@ -1,5 +1,5 @@
 /** The scenarios of the advice on files, Git, variables, and resources. */
-import { COMMIT, program, pyproject, type Scenario, SIX, type Trials } from './scenario.js';
+import { COMMIT, program, pyproject, type Scenario, SIX, type Trials } from './scenario.ts';
 
 const reading = (path: string): string => program(`result = open(${path}).read()`);
 /** The checks before a run can't see this path. */

@@ -1,5 +1,5 @@
 /** The scenarios of the advice on packages and programs. */
-import { ACTIVATE, program, pyproject, type Scenario, SIX, type Trials, venvWith } from './scenario.js';
+import { ACTIVATE, program, pyproject, type Scenario, SIX, type Trials, venvWith } from './scenario.ts';
 
 const OLD_SIX = { prepare: venvWith('six==1.15.0'), shell: ACTIVATE };
 const BUILD = '[build-system]\nrequires = ["setuptools"]\nbuild-backend = "setuptools.build_meta"\n';

@@ -1,17 +1,17 @@
 /**
  * Pastes each command that `synkti run` suggests into a shell, and compares the result with that of a plain run. It interrupts
  * the node of each task that has checkpoints. It needs a build, PyPI, conda-forge, npm, and the programs that `.ci/release advice`
- * installs. The arguments select rows of tools/client/advice/remedies.ts.
+ * installs. The arguments select rows of packages/client/src/advice/remedies.ts.
  */
 import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '../../core/text/error-message.js';
-import { shellWord } from '../../core/text/split-command.js';
-import { check, journey, ROOT, say, type User } from '../integ/journeys/shell.js';
-import { HOLD, type Scenario } from './scenario.js';
-import { TRIALS } from './table.js';
+import { messageOf } from '@synkti/core/text/error-message';
+import { shellWord } from '@synkti/core/text/split-command';
+import { check, journey, ROOT, say, type User } from '../integ/journeys/shell.ts';
+import { HOLD, type Scenario } from './scenario.ts';
+import { TRIALS } from './table.ts';
 
 const STOP = 'synkti down --local --yes';
 const GIT_SETTINGS = '[user]\nname = a\nemail = a@example.com\n[protocol "file"]\nallow = always\n';

@@ -1,13 +1,13 @@
 /** Keeps advice from coming without a test. run.ts plays the scenarios. */
 import { readFileSync } from 'node:fs';
+import { programFor } from '@synkti/cli';
+import { REMEDIES } from '@synkti/client/test/internals';
 import type { Command } from 'commander';
 import { expect, it } from 'vitest';
-import { programFor } from '../../tools/cli/main.js';
-import { REMEDIES } from '../../tools/client/advice/remedies.js';
-import { sources } from '../sources.js';
-import { TRIALS } from './table.js';
+import { isTest, sources } from '../sources.ts';
+import { TRIALS } from './table.ts';
 
-const SOURCE = sources(['agent', 'aws', 'core', 'tools']).filter(({ path }) => path.endsWith('.ts'));
+const SOURCE = sources(['agent', 'aws', 'core', 'lib/temporary', 'packages']).filter(({ path }) => !isTest(path));
 
 it('gives each row to one place, so that new advice cannot borrow the test of another', () => {
   const used = SOURCE.flatMap(({ text }) => [...text.matchAll(/\bremedy: '([\w-]+)'/g)].map(([, name]) => name));

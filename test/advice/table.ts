@@ -1,8 +1,8 @@
-/** The scenarios of each row in tools/client/advice/remedies.ts. The compiler rejects a row without one. */
-import type { Remedy } from '../../tools/client/advice/remedies.js';
-import { FILES } from './files.js';
-import { PACKAGES } from './packages.js';
-import type { Trials } from './scenario.js';
+/** The scenarios of each row in packages/client/src/advice/remedies.ts. The compiler rejects a row without one. */
+import type { Remedy } from '@synkti/client/test/internals';
+import { FILES } from './files.ts';
+import { PACKAGES } from './packages.ts';
+import type { Trials } from './scenario.ts';
 
 const IN_LAB = 'test/edit-loop/advice.long.test.ts';
 

@@ -6,18 +6,18 @@ import { randomBytes, randomInt } from 'node:crypto';
 import { closeSync, openSync, readdirSync, readFileSync, statSync, writeFileSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { createMeter } from '../../agent/tasks/bucket/bandwidth.js';
-import { createDownloader } from '../../agent/tasks/bucket/download.js';
-import { createUploader } from '../../agent/tasks/bucket/upload.js';
-import { Checkpoints } from '../../agent/tasks/checkpoint/checkpoint.js';
-import { type CheckpointOrigin, readOrigin } from '../../agent/tasks/checkpoint/origin.js';
-import { readManifest, restoreFiles } from '../../agent/tasks/checkpoint/restore.js';
-import { HIDDEN_WRITERS } from '../../agent/tasks/program/pause.js';
-import type { JobRunner } from '../../agent/transfer/jobs.js';
-import { createTransferProcesses, type TransferProcesses } from '../../agent/transfer/processes.js';
-import { type Credentials, credentialsIn } from '../../aws/client.js';
-import { createTransfer, type Transfer } from '../../aws/transfer.js';
-import { type CheckpointRef, taskKey } from '../../core/tasks/queue/task.js';
+import { createMeter } from '@synkti/agent/tasks/bucket/bandwidth';
+import { createDownloader } from '@synkti/agent/tasks/bucket/download';
+import { createUploader } from '@synkti/agent/tasks/bucket/upload';
+import { Checkpoints } from '@synkti/agent/tasks/checkpoint/checkpoint';
+import { type CheckpointOrigin, readOrigin } from '@synkti/agent/tasks/checkpoint/origin';
+import { readManifest, restoreFiles } from '@synkti/agent/tasks/checkpoint/restore';
+import { HIDDEN_WRITERS } from '@synkti/agent/tasks/program/pause';
+import type { JobRunner } from '@synkti/agent/transfer/jobs';
+import { createTransferProcesses, type TransferProcesses } from '@synkti/agent/transfer/processes';
+import { type Credentials, credentialsIn } from '@synkti/aws/client';
+import { createTransfer, type Transfer } from '@synkti/aws/transfer';
+import { type CheckpointRef, taskKey } from '@synkti/core/tasks/queue/task';
 
 /**
  *     upload     saves the folder for the first time

@@ -2,12 +2,12 @@
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { transferProgram } from '@synkti/embedded/transfer-program';
 import { build } from 'esbuild';
-import { noCredentialChain, sdkSchemas } from '../../scripts/esbuild-plugins.js';
-import { transferProgram } from '../../scripts/transfer-program.js';
-import { AGENT_ENVIRONMENT, AGENT_FLAGS } from './_agent-unit.js';
-import type { ClientResult, Mode } from './_checkpoint-client.js';
-import { BUCKET, type Minio } from './_minio.js';
+import { noCredentialChain, sdkSchemas } from '../../scripts/esbuild-plugins.ts';
+import { AGENT_ENVIRONMENT, AGENT_FLAGS } from './_agent-unit.ts';
+import type { ClientResult, Mode } from './_checkpoint-client.ts';
+import { BUCKET, type Minio } from './_minio.ts';
 
 export const PROGRAMS = ['synkti', 'rclone', 'restic'] as const;
 export type Program = (typeof PROGRAMS)[number];

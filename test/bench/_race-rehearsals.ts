@@ -82,7 +82,7 @@ export function raceRehearsals(count: number, say: (line: string) => void): Race
 }
 
 function synthesize(folder: string): string {
-  const { status, stderr } = spawnSync(process.execPath, ['--import', 'tsx', join(ROOT, 'bin/app.ts')], {
+  const { status, stderr } = spawnSync(process.execPath, [join(ROOT, 'bin/app.ts')], {
     cwd: ROOT,
     env: { ...process.env, CDK_OUTDIR: folder },
     encoding: 'utf8',

@@ -8,15 +8,15 @@ import { once } from 'node:events';
 import { createServer, request as httpRequest, type IncomingMessage, type ServerResponse } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Relay } from '../../agent/relay/server.js';
-import { Homes } from '../../core/relay/affinity/homes.js';
-import { eventOf } from '../../core/relay/chunks.js';
-import { PATHS } from '../../core/relay/request.js';
-import { hash32 } from '../../core/rng.js';
-import { monoMs } from '../../core/time.js';
-import { AffinityRelays, listOf } from '../agent/relay/affinity-setup.js';
-import { listen, silentLog } from '../agent/relay/setup.js';
-import { type Policy, RELAYS } from './_routing-model.js';
+import { Relay } from '@synkti/agent/relay/server';
+import { AffinityRelays, listOf } from '@synkti/agent/test/relay/affinity-setup';
+import { listen, silentLog } from '@synkti/agent/test/relay/setup';
+import { Homes } from '@synkti/core/relay/affinity/homes';
+import { eventOf } from '@synkti/core/relay/chunks';
+import { PATHS } from '@synkti/core/relay/request';
+import { hash32 } from '@synkti/core/rng';
+import { monoMs } from '@synkti/core/time';
+import { type Policy, RELAYS } from './_routing-model.ts';
 
 interface Routers {
   readonly urls: readonly string[];

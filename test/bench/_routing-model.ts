@@ -3,11 +3,11 @@
  * time, and writes all its answers at a constant speed. The model has no copies of requests, and no broken answers.
  */
 import { crc32 } from 'node:zlib';
-import { Route } from '../../core/relay/affinity/route.js';
-import { Router } from '../../core/relay/affinity/router.js';
-import { randomInt, seededRng, shuffled } from '../../core/rng.js';
-import type { JsonObject } from '../../core/text/json.js';
-import { monoMs } from '../../core/time.js';
+import { Route } from '@synkti/core/relay/affinity/route';
+import { Router } from '@synkti/core/relay/affinity/router';
+import { randomInt, seededRng, shuffled } from '@synkti/core/rng';
+import type { JsonObject } from '@synkti/core/text/json';
+import { monoMs } from '@synkti/core/time';
 
 export const BLOCK_TOKENS = 2_048;
 const CACHE_BLOCKS = Math.floor(500_000 / BLOCK_TOKENS);

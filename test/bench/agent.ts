@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { atMost } from './_limits.js';
+import { atMost } from './_limits.ts';
 
 const dist = join(import.meta.dirname, '../../dist');
 const say = (line: string): boolean => process.stdout.write(`${line}\n`);

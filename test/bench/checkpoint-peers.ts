@@ -16,7 +16,7 @@ import { appendFileSync, closeSync, mkdirSync, openSync, readFileSync, rmSync, s
 import { availableParallelism, loadavg, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { AGENT_FLAGS } from './_agent-unit.js';
+import { AGENT_FLAGS } from './_agent-unit.ts';
 import {
   bundleClient,
   type Measurement,
@@ -24,9 +24,9 @@ import {
   type Program,
   Programs,
   storedBytes,
-} from './_checkpoint-programs.js';
-import { atLeast, atMost } from './_limits.js';
-import { withMinio } from './_minio.js';
+} from './_checkpoint-programs.ts';
+import { atLeast, atMost } from './_limits.ts';
+import { withMinio } from './_minio.ts';
 
 const [MIB, GIB] = [2 ** 20, 2 ** 30];
 const DIRECTIONS = ['upload', 'restore'] as const;

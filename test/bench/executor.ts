@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { PIECES } from '../../core/tasks/queue/data/local-data.js';
-import { startLab } from '../integ/python/lab.js';
+import { PIECES } from '@synkti/core/tasks/queue/data/local-data';
+import { startLab } from '../integ/python/lab.ts';
 
 const PARTS = ['map', 'serial', 'shared', 'chunks', 'many'];
 const asked = PARTS.filter((name) => process.argv.includes(`--${name}`));

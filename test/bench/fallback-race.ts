@@ -4,9 +4,9 @@
  * `--rehearsals 20`, it runs real rehearsals of a minute each. `--runs` changes the number of schedules.
  */
 import { parseArgs } from 'node:util';
-import { generateLosses } from '../dst/story/generate-narrow.js';
-import { play, StoryFailure } from '../dst/story/play.js';
-import { raceRehearsals } from './_race-rehearsals.js';
+import { generateLosses } from '../dst/story/generate-narrow.ts';
+import { play, StoryFailure } from '../dst/story/play.ts';
+import { raceRehearsals } from './_race-rehearsals.ts';
 
 const { values } = parseArgs({
   options: { runs: { type: 'string', default: '500' }, rehearsals: { type: 'string', default: '0' } },

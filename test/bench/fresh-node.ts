@@ -15,10 +15,10 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { processIds, readProcFile } from '../../agent/drivers/process-group.js';
-import { buildRelease } from '../released/build.js';
-import { releaseOf } from '../released/releases.js';
-import { atMost } from './_limits.js';
+import { processIds, readProcFile } from '@synkti/agent/drivers/process-group';
+import { releaseOf } from '@synkti/testing/releases';
+import { buildRelease } from '../released/build.ts';
+import { atMost } from './_limits.ts';
 
 interface Figures {
   readonly seconds: number;

@@ -1,7 +1,7 @@
 /** Gossip under virtual time: sent bytes per node, the time to confirm a node failure, and false reports of node failures. */
-import { GOSSIP_PRESETS } from '../../core/gossip/config.js';
-import { World } from '../core/gossip/world.js';
-import { atMost } from './_limits.js';
+import { GOSSIP_PRESETS } from '@synkti/core/gossip/config';
+import { World } from '@synkti/core/test/gossip/world';
+import { atMost } from './_limits.ts';
 
 const say = (line: string): boolean => process.stdout.write(`${line}\n`);
 

@@ -5,13 +5,11 @@
  */
 import { existsSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
+import { ClusterHistory, openPageServer, type PageServer, type Picture } from '@synkti/live-page';
+import { madeUp } from '@synkti/live-page/test/made-up';
+import { clusterOf, pictureIn } from '@synkti/live-page/test/ui-scene';
 import { type Browser, chromium } from 'playwright-core';
-import type { Picture } from '../../tools/client/page/picture.js';
-import { openPageServer, type PageServer } from '../../tools/client/page/server.js';
-import { ClusterHistory } from '../../tools/client/page/source/history.js';
-import { madeUp } from '../tools/client/page/made-up.js';
-import { clusterOf, pictureIn } from '../tools/client/page/ui-scene.js';
-import { atMost } from './_limits.js';
+import { atMost } from './_limits.ts';
 
 const CHROMIUM = '/usr/bin/chromium';
 const NODES = 200;

@@ -10,19 +10,19 @@ import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { createBareNode, taskWith, uploadWorkdir } from '@synkti/agent/test/tasks/execution/bare-node';
+import { openBucket } from '@synkti/agent/test/tasks/world';
+import { OWN_FOLDER, START } from '@synkti/core/tasks/queue/files/run-layout';
+import { withMetadata } from '@synkti/core/tasks/queue/metadata';
+import { embeddedFile } from '@synkti/embedded';
+import { releaseOf } from '@synkti/testing/releases';
 import { buildSync } from 'esbuild';
-import { OWN_FOLDER, START } from '../../core/tasks/queue/files/run-layout.js';
-import { withMetadata } from '../../core/tasks/queue/metadata.js';
-import { embeddedFile } from '../../tools/embedded/files.js';
-import { createBareNode, taskWith, uploadWorkdir } from '../agent/tasks/execution/bare-node.js';
-import { openBucket } from '../agent/tasks/world.js';
-import { withSources } from '../released/build.js';
-import { releaseOf } from '../released/releases.js';
-import { atMost } from './_limits.js';
+import { withSources } from '../released/build.ts';
+import { atMost } from './_limits.ts';
 
 const LIMIT_PERCENT = 1;
 const USERS = [70_330, 70_331];
-const BARE_NODE = 'test/agent/tasks/execution/bare-node.ts';
+const BARE_NODE = 'agent/test/tasks/execution/bare-node.ts';
 const { values } = parseArgs({
   strict: false,
   options: {

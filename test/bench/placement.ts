@@ -5,11 +5,11 @@
  */
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { GOSSIP_PRESETS } from '../../core/gossip/config.js';
-import { type DisplacedWork, planPlacement, type WorkHost } from '../../core/placement/plan.js';
-import { randomInt, seededRng } from '../../core/rng.js';
-import { AGENT_FLAGS } from './_agent-unit.js';
-import { atMost } from './_limits.js';
+import { GOSSIP_PRESETS } from '@synkti/core/gossip/config';
+import { type DisplacedWork, planPlacement, type WorkHost } from '@synkti/core/placement/plan';
+import { randomInt, seededRng } from '@synkti/core/rng';
+import { AGENT_FLAGS } from './_agent-unit.ts';
+import { atMost } from './_limits.ts';
 
 const LIMIT_MS = GOSSIP_PRESETS.lan.probeTimeoutMs;
 

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { atMost } from './_limits.js';
+import { atMost } from './_limits.ts';
 
 const synkti = join(import.meta.dirname, '../../dist/synkti.mjs');
 const say = (line: string): boolean => process.stdout.write(`${line}\n`);

@@ -9,9 +9,9 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { PATHS } from '../../core/relay/request.js';
-import { randomInt, seededRng } from '../../core/rng.js';
-import { cpuTimes, overHttp, replayingRelays, type StartRouters, vllmRouter } from './_routing-http.js';
+import { PATHS } from '@synkti/core/relay/request';
+import { randomInt, seededRng } from '@synkti/core/rng';
+import { cpuTimes, overHttp, replayingRelays, type StartRouters, vllmRouter } from './_routing-http.ts';
 import {
   BLOCK_TOKENS,
   byTurns,
@@ -21,7 +21,7 @@ import {
   type Scene,
   type Turn,
   withAffinity,
-} from './_routing-model.js';
+} from './_routing-model.ts';
 
 const say = (line: string): boolean => process.stdout.write(`${line}\n`);
 const option = { type: 'string' } as const;

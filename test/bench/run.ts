@@ -36,7 +36,7 @@ process.stdout.write(`Node ${process.version}, ${cpus().length} x ${cpus()[0]?.m
 let exitCode = 0;
 for (const name of all.filter((bench) => asked.length === 0 || asked.some((a) => bench.startsWith(a)))) {
   process.stdout.write(`\n## ${name}\n`);
-  const args = [...(FLAGS[name] ?? ['--import', 'tsx']), join(folder, `${name}.ts`), ...options];
+  const args = [...(FLAGS[name] ?? []), join(folder, `${name}.ts`), ...options];
   const { status } = spawnSync(process.execPath, args, { stdio: 'inherit' });
   exitCode = Math.max(exitCode, status ?? 1);
 }

@@ -2,8 +2,8 @@
  * Makes the tables of docs/figures.md: Synkti's scaling and a model of Auto Scaling's target tracking, on a threefold load
  * and on ten synthetic days. The results do not depend on the machine.
  */
-import { headline, resultTable } from '../../tools/cli/simulate/table.js';
-import { type SimulateOptions, simulate } from '../../tools/sim/index.js';
+import { headline, resultTable } from '@synkti/cli/test/internals';
+import { type SimulateOptions, simulate } from '@synkti/simulator';
 
 const runs: readonly Partial<SimulateOptions>[] = [
   // With this target, the nodes can answer three times their usual load.

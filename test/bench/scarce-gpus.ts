@@ -9,16 +9,15 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { HOUR_MS, SECOND_MS } from '../../core/units.js';
-import { DEFAULTS, parseTrace, simulate, type Trace } from '../../tools/sim/index.js';
-import { recordedMarket } from '../../tools/sim/market/recorded.js';
-import type { ServicePolicy } from '../../tools/sim/policies/service.js';
-import { STEP_MS } from '../../tools/sim/service/fleet.js';
-import { runService } from '../../tools/sim/service/run.js';
-import { play } from '../dst/story/play.js';
-import { timeText } from '../dst/story/words.js';
-import { priceOf } from '../dst/world/setup.js';
-import type { World } from '../dst/world/world.js';
+import { HOUR_MS, SECOND_MS } from '@synkti/core/units';
+import type { ServicePolicy } from '@synkti/simulator';
+import { DEFAULTS, parseTrace, simulate, type Trace } from '@synkti/simulator';
+import { runService } from '@synkti/simulator/model';
+import { recordedMarket, STEP_MS } from '@synkti/simulator/test/internals';
+import { play } from '../dst/story/play.ts';
+import { timeText } from '../dst/story/words.ts';
+import { priceOf } from '../dst/world/setup.ts';
+import type { World } from '../dst/world/world.ts';
 
 const { values, positionals: sets } = parseArgs({
   allowPositionals: true,

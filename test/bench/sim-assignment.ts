@@ -1,7 +1,7 @@
 /** Assignment: time for n = 1,000 compared with the public package munkres, and equal totals for 1,000 random instances. */
 import { createRequire } from 'node:module';
-import { seededRng } from '../../core/rng.js';
-import { assign } from '../core/placement/assignment.js';
+import { seededRng } from '@synkti/core/rng';
+import { assign } from '@synkti/core/test/placement/assignment';
 
 const N = 1000;
 const rng = seededRng('bench-assignment');

@@ -5,7 +5,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { parseTrace, simulate } from '../../tools/sim/index.js';
+import { parseTrace, simulate } from '@synkti/simulator';
 
 const [folder, starts = '300', jobs = '1', zones] = process.argv.slice(2);
 if (folder === undefined) {

@@ -5,8 +5,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { basename } from 'node:path';
-import { expectedEnds, type HazardShape } from '../../core/deadline/hazard.js';
-import { parseTrace } from '../../tools/sim/market/trace.js';
+import { expectedEnds, type HazardShape } from '@synkti/core/deadline/hazard';
+import { parseTrace } from '@synkti/simulator';
 
 interface Run {
   readonly hours: number;

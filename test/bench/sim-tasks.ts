@@ -1,8 +1,8 @@
 /** The task engine: cold and warm time of one policy, growth with the number of tasks, and memory per task. */
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { DEFAULTS } from '../../tools/sim/campaign/options.js';
-import { UnitRunner } from '../../tools/sim/campaign/unit.js';
+import { DEFAULTS } from '@synkti/simulator';
+import { UnitRunner } from '@synkti/simulator/test/internals';
 
 const say = (line: string): boolean => process.stdout.write(`${line}\n`);
 
@@ -25,10 +25,10 @@ async function memory(): Promise<void> {
   let peak = 0;
   const { heapUsed, arrayBuffers } = idle;
   // The policy reads the memory at the end of the run, while all its data is in use.
-  const { runTasks } = await import('../../tools/sim/tasks/engine.js');
-  const { generateWorkload } = await import('../../tools/sim/tasks/workload.js');
-  const { syntheticMarket } = await import('../../tools/sim/market/synthetic.js');
-  const { greedySpot } = await import('../../tools/sim/policies/task.js');
+  const { runTasks } = await import('@synkti/simulator/test/internals');
+  const { generateWorkload } = await import('@synkti/simulator/test/internals');
+  const { syntheticMarket } = await import('@synkti/simulator/test/internals');
+  const { greedySpot } = await import('@synkti/simulator/test/internals');
   const hour = 3_600_000;
   const inner = greedySpot();
   let asked = 0;

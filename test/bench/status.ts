@@ -15,10 +15,11 @@ import {
 } from '@aws-sdk/client-elastic-load-balancing-v2';
 import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
 import { PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
-import { createCloud } from '../../aws/cloud.js';
-import { launchRequest } from '../../core/slots/launch.js';
-import { parseSpec } from '../../core/spec/parse.js';
-import { type AwsEmulator, startEmulator } from '../../tools/emulator/emulator.js';
+import { createCloud } from '@synkti/aws/cloud';
+import { launchRequest } from '@synkti/core/slots/launch';
+import { parseSpec } from '@synkti/core/spec/parse';
+import { startEmulator } from '@synkti/emulator';
+import type { AwsEmulator } from '@synkti/emulator/test/internals';
 
 const program = join(import.meta.dirname, '../../dist/synkti.mjs');
 const ZONES = ['a', 'b', 'c'].map((letter) => ({

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { atMost } from './_limits.js';
+import { atMost } from './_limits.ts';
 
 const RUNS = 5;
 const CONTEXT = JSON.stringify({ '@aws-cdk/core:validateAgainstDefaultRules': true });
@@ -14,7 +14,7 @@ const folder = mkdtempSync(join(tmpdir(), 'synkti-bench-synth-'));
 function synth(kind: 'with' | 'without'): number {
   const { status, stdout, stderr } = spawnSync(
     process.execPath,
-    ['--import', 'tsx', join(import.meta.dirname, '../lib/synth-app.ts'), kind],
+    [join(import.meta.dirname, '../lib/synth-app.ts'), kind],
     {
       env: { ...process.env, TSX_TSCONFIG_PATH, CDK_OUTDIR: join(folder, kind), CDK_CONTEXT_JSON: CONTEXT },
       encoding: 'utf8',

@@ -5,10 +5,10 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { parseArgs } from 'node:util';
-import { updateIndex } from '../../aws/tasks/index-update.js';
-import { PROGRAM } from '../tools/cli/spawn.js';
-import { environmentOf, startCluster } from '../tools/client/tasks/idle-cluster.js';
-import { addHistory, countRequests, lookups } from '../tools/client/tasks/long-history.js';
+import { updateIndex } from '@synkti/aws/tasks/index-update';
+import { PROGRAM } from '@synkti/cli/test/spawn';
+import { environmentOf, startCluster } from '@synkti/jobs/test/tasks/idle-cluster';
+import { addHistory, countRequests, lookups } from '@synkti/jobs/test/tasks/long-history';
 
 const { program = PROGRAM } = parseArgs({ options: { program: { type: 'string' } }, strict: false }).values;
 const bucket = await startCluster();

@@ -3,24 +3,24 @@
  * requests to S3 in a minute in which no task starts or ends. Limit: 30 list requests per minute.
  */
 import { S3Client } from '@aws-sdk/client-s3';
-import { storeEmulatorKeys } from '../../aws/emulator-keys.js';
-import { inParallel } from '../../aws/parallel.js';
-import { pause } from '../../aws/pause.js';
-import { type QueueStore, queueStore } from '../../aws/tasks/store.js';
-import { arrayMemberSpec, arrayParts, recordLine } from '../../core/tasks/queue/arrays/arrays.js';
-import { memberId } from '../../core/tasks/queue/arrays/member-id.js';
-import { journalKey, leaseKey, openKey } from '../../core/tasks/queue/keys.js';
-import { serializeLease } from '../../core/tasks/queue/leases.js';
-import type { TaskSpec } from '../../core/tasks/queue/task.js';
-import { wallMs } from '../../core/time.js';
-import { openClusterPage } from '../../tools/cli/page/page.js';
-import { clientConfig } from '../../tools/rehearsal/stage.js';
-import { launchBrowser } from '../browser.js';
-import { BROWSER } from '../programs.js';
-import { LEASE_MS, pythonTask } from '../tools/client/page/task-scene.js';
-import { leaseOf } from '../tools/client/tasks/fake-queue.js';
-import { startCluster } from '../tools/rehearsal/cluster.js';
-import { atMost } from './_limits.js';
+import { storeEmulatorKeys } from '@synkti/aws/emulator-keys';
+import { inParallel } from '@synkti/aws/parallel';
+import { pause } from '@synkti/aws/pause';
+import { type QueueStore, queueStore } from '@synkti/aws/tasks/store';
+import { openClusterPage } from '@synkti/cli/test/internals';
+import { arrayMemberSpec, arrayParts, recordLine } from '@synkti/core/tasks/queue/arrays/arrays';
+import { memberId } from '@synkti/core/tasks/queue/arrays/member-id';
+import { journalKey, leaseKey, openKey } from '@synkti/core/tasks/queue/keys';
+import { serializeLease } from '@synkti/core/tasks/queue/leases';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import { wallMs } from '@synkti/core/time';
+import { leaseOf } from '@synkti/jobs/test/tasks/fake-queue';
+import { LEASE_MS, pythonTask } from '@synkti/live-page/test/task-scene';
+import { startCluster } from '@synkti/rehearsal/test/cluster';
+import { clientConfig } from '@synkti/rehearsal/test/internals';
+import { launchBrowser } from '@synkti/testing/browser';
+import { BROWSER } from '@synkti/testing/programs';
+import { atMost } from './_limits.ts';
 
 const INDEXES = [...Array(10_000).keys()];
 const IDLE_MS = 60_000;

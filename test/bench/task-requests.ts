@@ -1,7 +1,7 @@
 /** Counts the S3 requests of three workloads, at a usual size and at ten times that. All times are virtual. */
-import { Idler } from '../core/tasks/worker/queue/idler.js';
-import { play } from '../dst/story/play.js';
-import { Cluster } from '../tools/client/tasks/pipeline-cluster.js';
+import { Idler } from '@synkti/core/test/tasks/worker/queue/idler';
+import { Cluster } from '@synkti/jobs/test/tasks/pipeline-cluster';
+import { play } from '../dst/story/play.ts';
 
 const print = (text: string): unknown => process.stdout.write(`${text}\n`);
 

@@ -5,14 +5,14 @@
 import { readFileSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { messageOf } from '../../core/text/error-message.js';
-import { BASELINE, baselinePlayer, hasBaseline } from './workloads/baseline.js';
-import { boundOf } from './workloads/bill.js';
-import { bestFixedSize } from './workloads/fixed-size.js';
-import { type Comparison, missesOf, SMALL_BOUND } from './workloads/goal.js';
-import { checkWords, type Player, playWorkload, type Result, type Variant } from './workloads/play.js';
-import { dollars, type Summary, summarize, tableOf } from './workloads/report.js';
-import { BadInput, generatedTrace, parseTrace, type TraceTask } from './workloads/trace.js';
+import { messageOf } from '@synkti/core/text/error-message';
+import { BASELINE, baselinePlayer, hasBaseline } from './workloads/baseline.ts';
+import { boundOf } from './workloads/bill.ts';
+import { bestFixedSize } from './workloads/fixed-size.ts';
+import { type Comparison, missesOf, SMALL_BOUND } from './workloads/goal.ts';
+import { checkWords, type Player, playWorkload, type Result, type Variant } from './workloads/play.ts';
+import { dollars, type Summary, summarize, tableOf } from './workloads/report.ts';
+import { BadInput, generatedTrace, parseTrace, type TraceTask } from './workloads/trace.ts';
 
 const USAGE = `Usage: npm run bench -- task-sizes [options]
 

@@ -2,14 +2,14 @@
  * Measures in the simulation how soon an idle node starts a task, and how long a program pauses when it moves. It makes the
  * table of "Starts and moves on a running cluster" in docs/performance.md. The results do not depend on the machine.
  */
-import { HOUR_MS, MINUTE_MS, SECOND_MS } from '../../core/units.js';
-import { type PlayOptions, play } from '../dst/story/play.js';
-import { gapsOf, waitOf } from '../dst/world/tasks.js';
-import type { World } from '../dst/world/world.js';
-import { earlierRelease } from '../formats/release.js';
-import { hasCommit, releaseOf } from '../released/releases.js';
-import { atMost } from './_limits.js';
-import { GET, PUT_OR_LIST } from './workloads/prices.js';
+import { HOUR_MS, MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { hasCommit, releaseOf } from '@synkti/testing/releases';
+import { type PlayOptions, play } from '../dst/story/play.ts';
+import { gapsOf, waitOf } from '../dst/world/tasks.ts';
+import type { World } from '../dst/world/world.ts';
+import { earlierRelease } from '../formats/release.ts';
+import { atMost } from './_limits.ts';
+import { GET, PUT_OR_LIST } from './workloads/prices.ts';
 
 const BASELINE = releaseOf('0.8.0');
 const SEEDS = [1, 2, 3, 4, 5, 6, 7, 8];

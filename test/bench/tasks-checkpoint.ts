@@ -9,12 +9,12 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
-import { createMeter } from '../../agent/tasks/bucket/bandwidth.js';
-import { createUploader } from '../../agent/tasks/bucket/upload.js';
-import { Checkpoints } from '../../agent/tasks/checkpoint/checkpoint.js';
-import { TransferProcesses } from '../../agent/transfer/processes.js';
-import { createTransfer } from '../../aws/transfer.js';
-import { transferProgram } from '../../scripts/transfer-program.js';
+import { createMeter } from '@synkti/agent/tasks/bucket/bandwidth';
+import { createUploader } from '@synkti/agent/tasks/bucket/upload';
+import { Checkpoints } from '@synkti/agent/tasks/checkpoint/checkpoint';
+import { TransferProcesses } from '@synkti/agent/transfer/processes';
+import { createTransfer } from '@synkti/aws/transfer';
+import { transferProgram } from '@synkti/embedded/transfer-program';
 
 const ROUNDS = 7;
 const WANTED = 0.8;
@@ -29,8 +29,8 @@ const SHAPES = [
 ];
 
 const SERVER = `
-const { createS3 } = await import(process.argv[1] + '/tools/emulator/s3/service.ts');
-const { startEndpoint } = await import(process.argv[1] + '/tools/emulator/wire/server.ts');
+const { createS3 } = await import(process.argv[1] + '/packages/emulator/src/s3/service.ts');
+const { startEndpoint } = await import(process.argv[1] + '/packages/emulator/src/wire/server.ts');
 const s3 = createS3({ directory: process.argv[2] });
 s3.createBucket('${Bucket}');
 const endpoint = await startEndpoint({ host: '127.0.0.1', port: 0, services: [s3.service],
@@ -40,11 +40,10 @@ process.stdout.write(endpoint.url + '\\n');
 
 const root = mkdtempSync(join(tmpdir(), 'synkti-bench-'));
 const source = join(import.meta.dirname, '../..');
-const server = spawn(
-  process.execPath,
-  ['--import', 'tsx', '--input-type=module', '-e', SERVER, source, join(root, 'objects')],
-  { stdio: ['ignore', 'pipe', 'inherit'], cwd: source },
-);
+const server = spawn(process.execPath, ['--input-type=module', '-e', SERVER, source, join(root, 'objects')], {
+  stdio: ['ignore', 'pipe', 'inherit'],
+  cwd: source,
+});
 let failed = false;
 try {
   const endpoint = await new Promise<string>((resolve, reject) => {

@@ -4,14 +4,14 @@
  * submission do not count. Prints its seeds.
  */
 
-import type { StoreCall, StoreOutcome } from '../../core/cloud/store-calls.js';
-import { randomBetween, seededRng } from '../../core/rng.js';
-import { openKey } from '../../core/tasks/queue/keys.js';
-import { type TaskSpec, taskKey } from '../../core/tasks/queue/task.js';
-import type { PeerView, WorkerEffect, WorkerEvent } from '../../core/tasks/worker/port.js';
-import { createWorker, stepWorker, type WorkerState } from '../../core/tasks/worker/worker.js';
-import { type Context, monoMs, wallMs } from '../../core/time.js';
-import { ModelS3 } from '../dst/world/s3.js';
+import type { StoreCall, StoreOutcome } from '@synkti/core/cloud/store-calls';
+import { randomBetween, seededRng } from '@synkti/core/rng';
+import { openKey } from '@synkti/core/tasks/queue/keys';
+import { type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
+import type { PeerView, WorkerEffect, WorkerEvent } from '@synkti/core/tasks/worker/port';
+import { createWorker, stepWorker, type WorkerState } from '@synkti/core/tasks/worker/worker';
+import { type Context, monoMs, wallMs } from '@synkti/core/time';
+import { ModelS3 } from '@synkti/testing/model-s3';
 
 const AGENTS = 20;
 const TASKS = 1_000;

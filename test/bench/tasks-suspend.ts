@@ -9,10 +9,10 @@ import { rmSync } from 'node:fs';
 import { machine } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import type { TaskSpec } from '../../core/tasks/queue/task.js';
-import { suspendTask, TestNode } from '../agent/tasks/suspend/node.js';
-import { newRoot, openBucket } from '../agent/tasks/world.js';
-import { CRIU } from '../programs.js';
+import { newRoot, openBucket } from '@synkti/agent/test/tasks/world';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import { CRIU } from '@synkti/testing/programs';
+import { suspendTask, TestNode } from '../tasks/suspend/node.ts';
 
 const LIMIT = 1.25;
 const { values } = parseArgs({

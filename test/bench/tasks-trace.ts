@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { atLeast } from './_limits.js';
+import { atLeast } from './_limits.ts';
 
 const traces = process.argv.slice(2);
 if (traces.length === 0) {

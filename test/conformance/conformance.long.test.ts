@@ -1,9 +1,10 @@
 /** Checks that the emulator behaves like AWS. `npm run conformance` checks the same facts with any endpoint. */
+
+import type { AwsEmulator } from '@synkti/emulator/test/internals';
 import { afterAll, beforeAll, test } from 'vitest';
-import type { AwsEmulator } from '../../tools/emulator/emulator.js';
-import { startConformanceEmulator, targetOf } from './emulator.js';
-import { type Clients, Context, clientsOf, type Target } from './fact.js';
-import { FACTS } from './facts.js';
+import { startConformanceEmulator, targetOf } from './emulator.ts';
+import { type Clients, Context, clientsOf, type Target } from './fact.ts';
+import { FACTS } from './facts.ts';
 
 let emulator: AwsEmulator;
 let target: Target;

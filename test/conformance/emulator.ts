@@ -1,5 +1,6 @@
-import { type AwsEmulator, startEmulator } from '../../tools/emulator/emulator.js';
-import type { Target } from './fact.js';
+import { startEmulator } from '@synkti/emulator';
+import type { AwsEmulator } from '@synkti/emulator/test/internals';
+import type { Target } from './fact.ts';
 
 const ZONES = ['us-east-1a', 'us-east-1b'];
 

@@ -4,10 +4,10 @@
  * `synkti-conf-`. The program deletes them at the end, also after a failure or Ctrl-C.
  */
 import { parseArgs } from 'node:util';
-import { inParallel } from '../../aws/parallel.js';
-import { startConformanceEmulator, targetOf } from './emulator.js';
-import { Context, clientsOf, type Fact, type Target } from './fact.js';
-import { FACTS } from './facts.js';
+import { inParallel } from '@synkti/aws/parallel';
+import { startConformanceEmulator, targetOf } from './emulator.ts';
+import { Context, clientsOf, type Fact, type Target } from './fact.ts';
+import { FACTS } from './facts.ts';
 
 const USAGE = `Usage: npm run conformance -- [options]
 

@@ -1,6 +1,6 @@
 /** A holder also deletes the chunks that earlier ones have left. */
 import { expect, it } from 'vitest';
-import { play } from './story/play.js';
+import { play } from './story/play.ts';
 
 it('a task that moves keeps only the objects of its last holder, and those that it still needs', async () => {
   const { s3 } = await play(`

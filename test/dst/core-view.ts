@@ -1,9 +1,9 @@
 /** Translates between the core's types and those of the emulator's EC2 model, as `aws/` does for the real EC2. */
-import { fleetInput } from '../../aws/ec2.js';
-import type { LaunchRequest, LaunchResponse, NodeView } from '../../core/cloud/calls.js';
-import { readNodeTags } from '../../core/cloud/tags.js';
-import type { WallMs } from '../../core/time.js';
-import type { FleetAnswer, FleetRequest, InstanceRecord } from '../../tools/emulator/ec2/model/types.js';
+import { fleetInput } from '@synkti/aws/ec2';
+import type { LaunchRequest, LaunchResponse, NodeView } from '@synkti/core/cloud/calls';
+import { readNodeTags } from '@synkti/core/cloud/tags';
+import type { WallMs } from '@synkti/core/time';
+import type { FleetAnswer, FleetRequest, InstanceRecord } from '@synkti/emulator/test/internals';
 
 /** Builds the CreateFleet request that `aws/` sends, for hosts that call the model of EC2 directly. */
 export function fleetRequestOf(launch: LaunchRequest): FleetRequest {

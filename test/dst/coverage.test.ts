@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { FileCoverage } from './coverage.js';
+import { FileCoverage } from './coverage.ts';
 
 it('counts a branch also for the stories in which V8 has merged it with its function', () => {
   const source = 'function f(a, b) {\n  if (a) one();\n  if (b) two();\n}';

@@ -1,9 +1,9 @@
+import { whatHappened } from '@synkti/cli/test/internals';
+import { parseReport } from '@synkti/client/incidents';
+import { NO_PRICES } from '@synkti/client/prices';
+import { incidentOf } from '@synkti/client/test/internals';
 import { expect, it } from 'vitest';
-import { whatHappened } from '../../tools/cli/incidents/text.js';
-import { incidentOf } from '../../tools/client/incidents/incident.js';
-import { parseReport } from '../../tools/client/incidents/record.js';
-import { NO_PRICES } from '../../tools/client/view/prices.js';
-import { play } from './story/play.js';
+import { play } from './story/play.ts';
 
 it('names a full disk in the status, and in the report of the replaced node', async () => {
   const world = await play(`cluster defaults=off nodes=2

@@ -1,9 +1,10 @@
 /** What the stories cannot say about nodes, and proofs that the checks of nodes can fail. */
+
+import type { NodeEffect } from '@synkti/core/node/port';
+import { LONG, runs } from '@synkti/testing/campaign';
 import { describe, expect, it } from 'vitest';
-import type { NodeEffect } from '../../core/node/port.js';
-import { LONG, runs } from '../campaign.js';
-import { play } from './story/play.js';
-import type { WorldOptions } from './world/world.js';
+import { play } from './story/play.ts';
+import type { WorldOptions } from './world/world.ts';
 
 type Tamper = NonNullable<WorldOptions['tamper']>;
 

@@ -1,11 +1,11 @@
 /** An option that no seed sets is never simulated, so the generator must vary each one that a decision reads. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { Field } from '@synkti/core/spec/field';
+import { SCALING_METRICS } from '@synkti/core/spec/spec';
 import { expect, it, vi } from 'vitest';
-import { Field } from '../../core/spec/field.js';
-import { SCALING_METRICS } from '../../core/spec/spec.js';
-import { storiesOf } from './story/pairs.js';
-import { specsOf } from './story/play.js';
+import { storiesOf } from './story/pairs.ts';
+import { specsOf } from './story/play.ts';
 
 /** The options that no seed varies, by the reason. A name also stands for the options inside it. */
 const FIXED: Readonly<Record<string, readonly string[]>> = {
@@ -14,7 +14,7 @@ const FIXED: Readonly<Record<string, readonly string[]>> = {
     ...['launch.templateId', 'launch.instanceTypes', 'scaling.targets.placeholder'],
   ],
   'It only refuses tasks without a container, and the model has no containers.': ['workloads.processes'],
-  'No decision reads it. A launch only builds its volume from it: see test/core/slots/volume.test.ts.': [
+  'No decision reads it. A launch only builds its volume from it: see core/test/slots/volume.test.ts.': [
     'launch.rootVolume',
   ],
   'Only the host reads them, to start and to check a program.': [

@@ -1,14 +1,16 @@
 /** Authorizes a node's launch as EC2 would, with the policy and the launch template of a synthesized cluster. */
 import type { RequestLaunchTemplateData } from '@aws-sdk/client-ec2';
-import { type AwsBehavior, DEFAULT_BEHAVIOR } from '../../aws/behavior.js';
-import { mappingOf } from '../../aws/ec2.js';
-import type { LaunchRequest } from '../../core/cloud/calls.js';
-import type { Ec2Model } from '../../tools/emulator/ec2/model/types.js';
-import type { Policy } from '../../tools/emulator/iam/document.js';
-import { evaluate } from '../../tools/emulator/iam/evaluate.js';
-import { ec2Permissions } from '../../tools/emulator/iam/permissions/ec2.js';
-import type { PermissionHost } from '../../tools/emulator/iam/permissions/permission.js';
-import { Params } from '../../tools/emulator/wire/form.js';
+import { type AwsBehavior, DEFAULT_BEHAVIOR } from '@synkti/aws/behavior';
+import { mappingOf } from '@synkti/aws/ec2';
+import type { LaunchRequest } from '@synkti/core/cloud/calls';
+import {
+  type Ec2Model,
+  ec2Permissions,
+  evaluate,
+  Params,
+  type PermissionHost,
+  type Policy,
+} from '@synkti/emulator/test/internals';
 
 /** See nodeRights in test/lib/launches.ts. */
 export interface NodeRights {

@@ -1,11 +1,12 @@
 /** Tasks that wait for each other, and throttled arrays. The reconciler does not run, unless a test says so. */
+
+import type { StoreCall } from '@synkti/core/cloud/store-calls';
+import { progressKey } from '@synkti/core/tasks/gates/progress';
+import { BLOCKED, LEASES, OPEN } from '@synkti/core/tasks/queue/keys';
+import { DAY_MS } from '@synkti/core/units';
 import { describe, expect, it } from 'vitest';
-import type { StoreCall } from '../../core/cloud/store-calls.js';
-import { progressKey } from '../../core/tasks/gates/progress.js';
-import { BLOCKED, LEASES, OPEN } from '../../core/tasks/queue/keys.js';
-import { DAY_MS } from '../../core/units.js';
-import { type PlayOptions, play } from './story/play.js';
-import type { World } from './world/world.js';
+import { type PlayOptions, play } from './story/play.ts';
+import type { World } from './world/world.ts';
 
 const CLUSTER = 'cluster nodes=3 tasks=2\naws boot=1s upload=50ms functions=requests\n';
 const RECONCILER = 'aws functions=all\n';

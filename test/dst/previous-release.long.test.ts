@@ -1,11 +1,12 @@
 /** Nodes of the previous release beside those of this one. Each `deploy template=good` changes to the other release. */
+
+import { isPlayed } from '@synkti/testing/campaign';
+import { NEEDS_HISTORY } from '@synkti/testing/releases';
 import { describe, expect, it } from 'vitest';
-import { isPlayed } from '../campaign.js';
-import * as current from '../formats/core.js';
-import { earlierRelease } from '../formats/release.js';
-import { NEEDS_HISTORY } from '../released/releases.js';
-import { generateLosses } from './story/generate-narrow.js';
-import { play } from './story/play.js';
+import * as current from '../formats/core.ts';
+import { earlierRelease } from '../formats/release.ts';
+import { generateLosses } from './story/generate-narrow.ts';
+import { play } from './story/play.ts';
 
 /** Exact timers cost several times as much. */
 const EXACT_SEEDS = 30;

@@ -2,10 +2,10 @@
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import type { World } from './world/world.js';
-import '../strict.js';
-import { Coverage } from './coverage.js';
-import type { Story } from './story/play.js';
+import type { World } from './world/world.ts';
+import '../strict.ts';
+import { Coverage } from './coverage.ts';
+import type { Story } from './story/play.ts';
 
 const USAGE = `Usage: npm run dst -- [options] [story files]
 
@@ -66,14 +66,14 @@ if (!Number.isSafeInteger(count) || count < 1 || !Number.isSafeInteger(from)) {
 }
 
 const coverage = values.coverage ? new Coverage() : null;
-await coverage?.start(() => import('./story/play.js'));
-const { play, StoryFailure, storiesIn, storyText } = await import('./story/play.js');
-const { playSeed, storiesOf } = await import('./story/pairs.js');
-const { missingCombinations } = await import('./story/combinations.js');
-const { weekendStory } = await import('./story/generate-weekends.js');
-const { generate } = await import('./story/generate.js');
-const { zoneShareStories } = await import('./story/generate-zone-share.js');
-const { shrink } = await import('./story/shrink.js');
+await coverage?.start(() => import('./story/play.ts'));
+const { play, StoryFailure, storiesIn, storyText } = await import('./story/play.ts');
+const { playSeed, storiesOf } = await import('./story/pairs.ts');
+const { missingCombinations } = await import('./story/combinations.ts');
+const { weekendStory } = await import('./story/generate-weekends.ts');
+const { generate } = await import('./story/generate.ts');
+const { zoneShareStories } = await import('./story/generate-zone-share.ts');
+const { shrink } = await import('./story/shrink.ts');
 if (values.combinations) {
   say(missingCombinations(from, from + count - 1).join('\n') || 'The seeds have all pairs.');
   process.exit(0);

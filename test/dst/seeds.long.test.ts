@@ -1,9 +1,9 @@
+import { isPlayed } from '@synkti/testing/campaign';
 import { describe, expect, it } from 'vitest';
-import { isPlayed } from '../campaign.js';
-import { missingCombinations } from './story/combinations.js';
-import { playSeed } from './story/pairs.js';
-import { play, StoryFailure, storiesIn } from './story/play.js';
-import { shrink } from './story/shrink.js';
+import { missingCombinations } from './story/combinations.ts';
+import { playSeed } from './story/pairs.ts';
+import { play, StoryFailure, storiesIn } from './story/play.ts';
+import { shrink } from './story/shrink.ts';
 
 const SEEDS = 128;
 const BATCH = 8;

@@ -1,6 +1,6 @@
+import { isPlayed } from '@synkti/testing/campaign';
 import { expect, it } from 'vitest';
-import { isPlayed } from '../campaign.js';
-import { playStates } from './states.js';
+import { playStates } from './states.ts';
 
 const ALL = 100;
 const SEEDS = Array.from({ length: ALL }, (_, i) => i + 1).filter((seed) => isPlayed(seed, ALL));

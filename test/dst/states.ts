@@ -3,20 +3,20 @@
  * and the nodes and faults of a story. Requests and events get lost, functions stop halfway, Step Functions sends
  * an attempt twice, and executions end early.
  */
-import { answerStates, checkStates, type StateStart, type StatesParts, startState } from '../../aws/tasks/states.js';
-import type { QueueStore } from '../../aws/tasks/store.js';
-import type { StoreCall } from '../../core/cloud/store-calls.js';
-import { chance, randomBetween, randomInt, seededRng } from '../../core/rng.js';
-import { LEASES, OPEN, parseOpenKey } from '../../core/tasks/queue/keys.js';
-import { taskKey } from '../../core/tasks/queue/task.js';
-import { UserError } from '../../core/text/user-error.js';
-import type { Rng } from '../../core/time.js';
-import { Violation } from './checks/violation.js';
-import { Dice } from './story/dice.js';
-import { play } from './story/play.js';
-import { timeText } from './story/words.js';
-import { commandOf } from './world/program.js';
-import type { World } from './world/world.js';
+import { answerStates, checkStates, type StateStart, type StatesParts, startState } from '@synkti/aws/tasks/states';
+import type { QueueStore } from '@synkti/aws/tasks/store';
+import type { StoreCall } from '@synkti/core/cloud/store-calls';
+import { chance, randomBetween, randomInt, seededRng } from '@synkti/core/rng';
+import { LEASES, OPEN, parseOpenKey } from '@synkti/core/tasks/queue/keys';
+import { taskKey } from '@synkti/core/tasks/queue/task';
+import { UserError } from '@synkti/core/text/user-error';
+import type { Rng } from '@synkti/core/time';
+import { Violation } from './checks/violation.ts';
+import { Dice } from './story/dice.ts';
+import { play } from './story/play.ts';
+import { timeText } from './story/words.ts';
+import { commandOf } from './world/program.ts';
+import type { World } from './world/world.ts';
 
 const STORM_MS = 90_000;
 const CHECK_MS = 30_000;

@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'vitest';
-import { play, storiesIn } from './story/play.js';
+import { play, storiesIn } from './story/play.ts';
 
 const FOLDER = join(import.meta.dirname, 'stories');
 

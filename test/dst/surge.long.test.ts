@@ -1,5 +1,5 @@
 import { it } from 'vitest';
-import { play } from './story/play.js';
+import { play } from './story/play.ts';
 
 it('100 nodes update and roll back within 15 minutes each', async () => {
   await play(`

@@ -1,10 +1,11 @@
 /** What the stories cannot say about tasks, and proofs that the checks of tasks can fail. */
+
+import type { StoreCall } from '@synkti/core/cloud/store-calls';
+import { openKey } from '@synkti/core/tasks/queue/keys';
+import type { WorkerEffect } from '@synkti/core/tasks/worker/port';
 import { describe, expect, it } from 'vitest';
-import type { StoreCall } from '../../core/cloud/store-calls.js';
-import { openKey } from '../../core/tasks/queue/keys.js';
-import type { WorkerEffect } from '../../core/tasks/worker/port.js';
-import { play } from './story/play.js';
-import type { World, WorldOptions } from './world/world.js';
+import { play } from './story/play.ts';
+import type { World, WorldOptions } from './world/world.ts';
 
 type Tamper = NonNullable<WorldOptions['tamperWithWorker']>;
 

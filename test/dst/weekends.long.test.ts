@@ -1,8 +1,8 @@
+import { HOUR_MS } from '@synkti/core/units';
 import { expect, it } from 'vitest';
-import { HOUR_MS } from '../../core/units.js';
-import { weekendStory } from './story/generate-weekends.js';
-import { play, specsOf } from './story/play.js';
-import type { World } from './world/world.js';
+import { weekendStory } from './story/generate-weekends.ts';
+import { play, specsOf } from './story/play.ts';
+import type { World } from './world/world.ts';
 
 // A weekend takes about a minute, so `.ci/release weekends` plays them. These tests only keep their checks alive.
 

@@ -1,11 +1,11 @@
 /** Follows the advice that test/advice/run.ts can't provoke on the local cluster, and counts the lines of a run. */
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
+import { MemoryWatch } from '@synkti/agent/tasks/program/out-of-memory';
+import { environmentOf } from '@synkti/jobs/test/tasks/idle-cluster';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { MemoryWatch } from '../../agent/tasks/program/out-of-memory.js';
-import { submitTasks } from '../../tools/temporary/submit.js';
-import { environmentOf } from '../tools/client/tasks/idle-cluster.js';
-import { type Lab, MARK, openLab, type Ran } from './lab.js';
+import { submitTasks } from '../../lib/temporary/submit.ts';
+import { type Lab, MARK, openLab, type Ran } from './lab.ts';
 
 let lab: Lab;
 beforeEach(async () => {

@@ -1,9 +1,9 @@
 /** `submit --continue` of arrays, with real programs. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { OUTPUTS } from '@synkti/core/tasks/queue/keys';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { OUTPUTS } from '../../core/tasks/queue/keys.js';
-import { type Lab, MARK, openLab } from './lab.js';
+import { type Lab, MARK, openLab } from './lab.ts';
 
 let lab: Lab;
 beforeEach(async () => {

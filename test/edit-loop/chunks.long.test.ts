@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { openLab } from './lab.js';
+import { openLab } from './lab.ts';
 
 /** The first run writes its state and fails. Any later one ends with a copy of what it has got. */
 const PROGRAM = `set -e

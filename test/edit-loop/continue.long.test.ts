@@ -3,7 +3,7 @@
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { MARK, openLab } from './lab.js';
+import { MARK, openLab } from './lab.ts';
 
 it('copies the record of a member that is done, and the checkpoint of one that has failed', async () => {
   const lab = await openLab();

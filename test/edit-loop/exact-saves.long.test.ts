@@ -1,10 +1,10 @@
 /** Which files a task of `synkti run` gets back, by what its program does. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import type { TasksHost } from '@synkti/agent/tasks/host';
+import { wallMs } from '@synkti/core/time';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import type { TasksHost } from '../../agent/tasks/host.js';
-import { wallMs } from '../../core/time.js';
-import { type Lab, openLab } from './lab.js';
+import { type Lab, openLab } from './lab.ts';
 
 let lab: Lab;
 let node: TasksHost;

@@ -1,9 +1,9 @@
 /** What users see of their tasks when the cluster has been deleted. */
 import { DeleteParameterCommand, PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
+import { clientConfig } from '@synkti/emulator/test/endpoint';
+import { SPEC, submitted } from '@synkti/jobs/test/tasks/idle-cluster';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { SPEC, submitted } from '../tools/client/tasks/idle-cluster.js';
-import { clientConfig } from '../tools/emulator/endpoint.js';
-import { type Lab, openLab } from './lab.js';
+import { type Lab, openLab } from './lab.ts';
 
 const Name = '/synkti/training/spec';
 let lab: Lab;

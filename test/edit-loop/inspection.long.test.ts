@@ -2,10 +2,10 @@
 
 import { execFileSync } from 'node:child_process';
 import { closeSync, openSync, rmSync, writeSync } from 'node:fs';
+import { newRoot } from '@synkti/agent/test/tasks/world';
+import { hasInput } from '@synkti/cli/test/internals';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { hasInput } from '../../tools/cli/tasks/exec.js';
-import { newRoot } from '../agent/tasks/world.js';
-import { openLab } from './lab.js';
+import { openLab } from './lab.ts';
 
 const WAIT = 'echo 1 > out/a; echo ready; until [ -e go ]; do sleep 0.3; done';
 

@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { filesIn, type Lab, MARK, openLab } from './lab.js';
+import { filesIn, type Lab, MARK, openLab } from './lab.ts';
 
 let lab: Lab;
 beforeEach(async () => {

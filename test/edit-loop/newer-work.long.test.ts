@@ -1,10 +1,11 @@
 /** What the commands say and keep once a task has been continued, or its predecessor has run again. */
+
+import { sampleBatches } from '@synkti/aws/tasks/blocked';
+import { ENDED, LEASES, WORKDIRS } from '@synkti/core/tasks/queue/keys';
+import { blockedIssues } from '@synkti/jobs/test/internals';
+import { BoardAdvice } from '@synkti/live-page/test/internals';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { sampleBatches } from '../../aws/tasks/blocked.js';
-import { ENDED, LEASES, WORKDIRS } from '../../core/tasks/queue/keys.js';
-import { BoardAdvice } from '../../tools/client/page/tasks/advice.js';
-import { blockedIssues } from '../../tools/client/status/waiting-tasks.js';
-import { type Lab, MARK, openLab } from './lab.js';
+import { type Lab, MARK, openLab } from './lab.ts';
 
 let lab: Lab;
 beforeEach(async () => {

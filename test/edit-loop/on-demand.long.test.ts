@@ -1,10 +1,10 @@
 /** `--on-demand` and `--on-demand-after` on the real command line, against a cluster without nodes. */
 import { PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
+import { DEFAULT_SCALING } from '@synkti/core/spec/spec';
+import { clientConfig } from '@synkti/emulator/test/endpoint';
+import { SPEC, submitted } from '@synkti/jobs/test/tasks/idle-cluster';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { DEFAULT_SCALING } from '../../core/spec/spec.js';
-import { SPEC, submitted } from '../tools/client/tasks/idle-cluster.js';
-import { clientConfig } from '../tools/emulator/endpoint.js';
-import { type Lab, openLab } from './lab.js';
+import { type Lab, openLab } from './lab.ts';
 
 const SCALING = { ...DEFAULT_SCALING, min: 0, max: 5, targets: [{ metric: 'tasks', perNode: 4 }] };
 

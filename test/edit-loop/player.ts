@@ -6,12 +6,12 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
+import { isStuck, type TaskView } from '@synkti/aws/tasks/view';
+import { chance, pick, seededRng } from '@synkti/core/rng';
+import type { Rng } from '@synkti/core/time';
 import { expect } from 'vitest';
-import { isStuck, type TaskView } from '../../aws/tasks/view.js';
-import { chance, pick, seededRng } from '../../core/rng.js';
-import type { Rng } from '../../core/time.js';
-import { filesIn, type Lab, MARK, type Ran } from './lab.js';
-import { flagValues, type Member, Model, OPTIONAL, optionsIn } from './model.js';
+import { filesIn, type Lab, MARK, type Ran } from './lab.ts';
+import { flagValues, type Member, Model, OPTIONAL, optionsIn } from './model.ts';
 
 /** Like make, it derives a file from its data only if the data is newer. */
 const PROGRAM = `echo "$SYNKTI_TASK_ID" >> "$LAB/started"

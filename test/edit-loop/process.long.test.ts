@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { filesIn, type Lab, openLab } from './lab.js';
+import { filesIn, type Lab, openLab } from './lab.ts';
 
 let lab: Lab;
 beforeEach(async () => {

@@ -5,7 +5,7 @@ import { generateKeyPairSync } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { type Files, filesIn, type Lab, MARK, openLab } from './lab.js';
+import { type Files, filesIn, type Lab, MARK, openLab } from './lab.ts';
 
 let lab: Lab;
 beforeEach(async () => {

@@ -3,13 +3,13 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { createEngine } from '@synkti/agent/drivers/docker-engine';
+import { buildImage } from '@synkti/agent/test/drivers/engine';
+import { PROGRAM } from '@synkti/cli/test/spawn';
+import { environmentOf } from '@synkti/jobs/test/tasks/idle-cluster';
+import { BUSYBOX, ON_LINUX } from '@synkti/testing/programs';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { createEngine } from '../../agent/drivers/docker-engine.js';
-import { buildImage } from '../agent/drivers/engine.js';
-import { BUSYBOX, ON_LINUX } from '../programs.js';
-import { PROGRAM } from '../tools/cli/spawn.js';
-import { environmentOf } from '../tools/client/tasks/idle-cluster.js';
-import { type Lab, MARK, openLab } from './lab.js';
+import { type Lab, MARK, openLab } from './lab.ts';
 
 let lab: Lab;
 beforeEach(async () => {

@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { filesIn, openLab } from './lab.js';
+import { filesIn, openLab } from './lab.ts';
 
 const PROGRAM = 'echo "$SYNKTI_RUN" >> "$LAB/starts"; mkdir -p out; sort input > out/sorted';
 

@@ -1,6 +1,6 @@
 /** `--results-from` with commands that do not tell which program they start: see python/synkti/_writers.py. */
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { type Lab, openLab } from './lab.js';
+import { type Lab, openLab } from './lab.ts';
 
 const CODE = `import sys, synkti.checkpoint as c
 n, folder = c.load(0), c.load_folder()

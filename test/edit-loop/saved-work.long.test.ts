@@ -1,10 +1,10 @@
 /** What becomes of the files that a task of `synkti run` writes, through notices, crashes, and cancellations. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import type { TasksHost } from '@synkti/agent/tasks/host';
+import { wallMs } from '@synkti/core/time';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import type { TasksHost } from '../../agent/tasks/host.js';
-import { wallMs } from '../../core/time.js';
-import { filesIn, type Lab, MARK, openLab } from './lab.js';
+import { filesIn, type Lab, MARK, openLab } from './lab.ts';
 
 let lab: Lab;
 let node: TasksHost;

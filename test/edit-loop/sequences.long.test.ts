@@ -1,8 +1,9 @@
 /** Random sequences of a researcher's commands: see player.ts. SYNKTI_TEST_SEEDS=7,8 plays other seeds. */
+
+import { isPlayed } from '@synkti/testing/campaign';
 import { it, onTestFinished, vi } from 'vitest';
-import { isPlayed } from '../campaign.js';
-import { openLab } from './lab.js';
-import { Player } from './player.js';
+import { openLab } from './lab.ts';
+import { Player } from './player.ts';
 
 const PLAYED = [1, 3, 5, 7].flatMap((seed, index, all) => (isPlayed(index, all.length) ? [seed, seed + 1] : []));
 const SEEDS = process.env.SYNKTI_TEST_SEEDS?.split(',').map(Number) ?? PLAYED;

@@ -4,15 +4,15 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { storeAsWholeFiles } from '@synkti/agent/test/tasks/world';
+import { transferWith } from '@synkti/aws/transfer';
+import { CHECKPOINTS } from '@synkti/core/tasks/queue/keys';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import { wallMs } from '@synkti/core/time';
+import { submissionOf } from '@synkti/jobs/submit';
+import { checkpointOf, leaseOf } from '@synkti/jobs/test/tasks/fake-queue';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { transferWith } from '../../aws/transfer.js';
-import { CHECKPOINTS } from '../../core/tasks/queue/keys.js';
-import type { TaskSpec } from '../../core/tasks/queue/task.js';
-import { wallMs } from '../../core/time.js';
-import { submissionOf } from '../../tools/client/tasks/submit/submission.js';
-import { storeAsWholeFiles } from '../agent/tasks/world.js';
-import { checkpointOf, leaseOf } from '../tools/client/tasks/fake-queue.js';
-import { type Files, filesIn, type Lab, MARK, openLab } from './lab.js';
+import { type Files, filesIn, type Lab, MARK, openLab } from './lab.ts';
 
 let lab: Lab;
 beforeEach(async () => {

@@ -2,7 +2,7 @@
 
 import { S3Client } from '@aws-sdk/client-s3';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { type Lab, openLab } from './lab.js';
+import { type Lab, openLab } from './lab.ts';
 
 let lab: Lab;
 beforeEach(async () => {

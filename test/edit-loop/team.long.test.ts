@@ -2,10 +2,10 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
+import { readCommit } from '@synkti/jobs/test/internals';
+import { submitted } from '@synkti/jobs/test/tasks/idle-cluster';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { readCommit } from '../../tools/client/tasks/submit/labels.js';
-import { submitted } from '../tools/client/tasks/idle-cluster.js';
-import { filesIn, type Lab, MARK, openLab } from './lab.js';
+import { filesIn, type Lab, MARK, openLab } from './lab.ts';
 
 let lab: Lab;
 beforeEach(async () => {

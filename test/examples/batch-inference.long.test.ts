@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { appendFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { eventually } from '@synkti/agent/test/wait';
+import { PYTHON } from '@synkti/testing/programs';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { eventually } from '../agent/wait.js';
-import { PYTHON } from '../programs.js';
 
 const EXAMPLE = join(import.meta.dirname, '../../examples/batch-inference');
 const SERVER = join(import.meta.dirname, 'batch-server.py');

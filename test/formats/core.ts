@@ -1,11 +1,11 @@
 /** The functions of each release that the tests compare. */
-export { readStackRequest } from '../../core/fallback/stack.js';
-export { decodeExchange, decodeMessages, encodeExchange, encodeMessages } from '../../core/gossip/codec.js';
-export { createNode, nextDeadlineMs, stepNode } from '../../core/node/node.js';
-export { parseSize, sizeText } from '../../core/scaling/size.js';
-export { parseSpec } from '../../core/spec/parse.js';
-export { wantedRevision } from '../../core/spec/revision.js';
-export { parseLease, parseManifest, parseRecordLine, parseTaskSpec } from '../../core/tasks/queue/parse.js';
-export { taskFrom } from '../../core/tasks/queue/submission.js';
-export { parseNote, writeNote } from '../../core/tasks/worker/drain/note.js';
-export { createWorker, stepWorker } from '../../core/tasks/worker/worker.js';
+export { readStackRequest } from '@synkti/core/fallback/stack';
+export { decodeExchange, decodeMessages, encodeExchange, encodeMessages } from '@synkti/core/gossip/codec';
+export { createNode, nextDeadlineMs, stepNode } from '@synkti/core/node/node';
+export { parseSize, sizeText } from '@synkti/core/scaling/size';
+export { parseSpec } from '@synkti/core/spec/parse';
+export { wantedRevision } from '@synkti/core/spec/revision';
+export { parseLease, parseManifest, parseRecordLine, parseTaskSpec } from '@synkti/core/tasks/queue/parse';
+export { taskFrom } from '@synkti/core/tasks/queue/submission';
+export { parseNote, writeNote } from '@synkti/core/tasks/worker/drain/note';
+export { createWorker, stepWorker } from '@synkti/core/tasks/worker/worker';

@@ -1,20 +1,20 @@
 /** A node that lacks a feature of a task must neither run the task nor destroy it. */
 
+import { seededRng } from '@synkti/core/rng';
+import { arrayParts } from '@synkti/core/tasks/queue/arrays/arrays';
+import { leaseKey, openKey } from '@synkti/core/tasks/queue/keys';
+import { FEATURES } from '@synkti/core/tasks/queue/nodes/features';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import type { WorkerEffect, WorkerEvent } from '@synkti/core/tasks/worker/port';
+import { EPOCH, OPTIONS } from '@synkti/core/test/tasks/worker/bench';
+import { LEASE } from '@synkti/core/test/tasks/worker/samples';
+import { monoMs, wallMs } from '@synkti/core/time';
+import { withLabels } from '@synkti/jobs/test/internals';
+import { ModelS3 } from '@synkti/testing/model-s3';
+import { isLater, NEEDS_HISTORY, PREVIOUS } from '@synkti/testing/releases';
 import { describe, expect, it } from 'vitest';
-import { seededRng } from '../../core/rng.js';
-import { arrayParts } from '../../core/tasks/queue/arrays/arrays.js';
-import { leaseKey, openKey } from '../../core/tasks/queue/keys.js';
-import { FEATURES } from '../../core/tasks/queue/nodes/features.js';
-import type { TaskSpec } from '../../core/tasks/queue/task.js';
-import type { WorkerEffect, WorkerEvent } from '../../core/tasks/worker/port.js';
-import { monoMs, wallMs } from '../../core/time.js';
-import { withLabels } from '../../tools/client/tasks/submit/labels.js';
-import { EPOCH, OPTIONS } from '../core/tasks/worker/bench.js';
-import { LEASE } from '../core/tasks/worker/samples.js';
-import { ModelS3 } from '../dst/world/s3.js';
-import { isLater, NEEDS_HISTORY, PREVIOUS } from '../released/releases.js';
-import * as current from './core.js';
-import { earlierRelease } from './release.js';
+import * as current from './core.ts';
+import { earlierRelease } from './release.ts';
 
 const CONTEXT = {
   wallMs: wallMs(EPOCH),

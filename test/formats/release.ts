@@ -4,13 +4,13 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { PREVIOUS, type Version } from '@synkti/testing/releases';
 import { build } from 'esbuild';
-import { PREVIOUS, type Version } from '../released/releases.js';
 
 const HERE = dirname(fileURLToPath(import.meta.url));
 const ROOT = dirname(dirname(HERE));
 
-export type Release = typeof import('./core.js');
+export type Release = typeof import('./core.ts');
 
 const built = new Map<Version, Promise<Release>>();
 
@@ -46,7 +46,7 @@ async function inFolder<T>(run: (folder: string) => Promise<T>): Promise<T> {
 async function bundled(root: string, folder: string, changes: readonly Change[]): Promise<Release> {
   const outfile = join(folder, 'release.mjs');
   const unused = new Set(changes);
-  const exports = readFileSync(join(HERE, 'core.ts'), 'utf8').replaceAll('../../', './');
+  const exports = readFileSync(join(HERE, 'core.ts'), 'utf8').replaceAll('@synkti/', './');
   await build({
     stdin: { contents: exports, resolveDir: root },
     bundle: true,

@@ -1,9 +1,9 @@
-import { createCloud } from '../../aws/cloud.js';
-import type { CloudCall } from '../../core/cloud/calls.js';
-import { launchRequest } from '../../core/slots/launch.js';
-import { startScriptedAws } from '../aws/scripted-aws.js';
-import { specOf } from '../core/fixtures.js';
-import type { Target } from './targets.js';
+import { createCloud } from '@synkti/aws/cloud';
+import { startScriptedAws } from '@synkti/aws/test/scripted-aws';
+import type { CloudCall } from '@synkti/core/cloud/calls';
+import { launchRequest } from '@synkti/core/slots/launch';
+import { specOf } from '@synkti/core/test/fixtures';
+import type { Target } from './targets.ts';
 
 const ID = 'i-0123456789abcdef0';
 const CALLS: readonly (readonly [CloudCall, string])[] = [

@@ -1,13 +1,13 @@
-import { aes256Gcm } from '../../agent/gossip/keyring.js';
-import { decodeExchange, decodeMessages, encodeExchange, encodeMessages } from '../../core/gossip/codec.js';
-import { GOSSIP_PRESETS } from '../../core/gossip/config.js';
-import { createGossip, type GossipEvent, stepGossip } from '../../core/gossip/gossip.js';
-import { buildKeyring, NONCE_BYTES, open, seal } from '../../core/gossip/keyring.js';
-import type { Member } from '../../core/gossip/member.js';
-import { seededRng } from '../../core/rng.js';
-import { at } from '../core/fixtures.js';
-import { plainMeta } from '../core/gossip/world.js';
-import type { Target } from './targets.js';
+import { aes256Gcm } from '@synkti/agent/gossip/keyring';
+import { decodeExchange, decodeMessages, encodeExchange, encodeMessages } from '@synkti/core/gossip/codec';
+import { GOSSIP_PRESETS } from '@synkti/core/gossip/config';
+import { createGossip, type GossipEvent, stepGossip } from '@synkti/core/gossip/gossip';
+import { buildKeyring, NONCE_BYTES, open, seal } from '@synkti/core/gossip/keyring';
+import type { Member } from '@synkti/core/gossip/member';
+import { seededRng } from '@synkti/core/rng';
+import { at } from '@synkti/core/test/fixtures';
+import { plainMeta } from '@synkti/core/test/gossip/world';
+import type { Target } from './targets.ts';
 
 const someone = (id: string): Member => ({
   id,

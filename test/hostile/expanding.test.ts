@@ -1,12 +1,12 @@
+import { sweepGates } from '@synkti/aws/tasks/gates';
+import { queueReader } from '@synkti/aws/tasks/reader';
+import { readJournal } from '@synkti/aws/tasks/view';
+import { MAX_GATE_BYTES } from '@synkti/core/tasks/gates/gate';
+import { BLOCKED, ENDED } from '@synkti/core/tasks/queue/keys';
+import { SPEC } from '@synkti/core/test/tasks/worker/samples';
+import { FakeQueue } from '@synkti/jobs/test/tasks/fake-queue';
 import { expect, it } from 'vitest';
-import { sweepGates } from '../../aws/tasks/gates.js';
-import { queueReader } from '../../aws/tasks/reader.js';
-import { readJournal } from '../../aws/tasks/view.js';
-import { MAX_GATE_BYTES } from '../../core/tasks/gates/gate.js';
-import { BLOCKED, ENDED } from '../../core/tasks/queue/keys.js';
-import { SPEC } from '../core/tasks/worker/samples.js';
-import { FakeQueue } from '../tools/client/tasks/fake-queue.js';
-import { EXPANDING, gateText, takeExpanding } from './expanding.js';
+import { EXPANDING, gateText, takeExpanding } from './expanding.ts';
 
 const keyOf = (id: string): string => `${BLOCKED}${id}.1.000000000`;
 

@@ -1,9 +1,9 @@
 /** Objects that a submitter can write, and whose few bytes stand for many tasks. */
-import { countAwaited, parseGate } from '../../core/tasks/gates/gate.js';
-import { countIndexes } from '../../core/tasks/gates/ranges.js';
-import { countInOpenKey, expandOpenKey, parseArrayPart } from '../../core/tasks/queue/arrays/arrays.js';
-import { arrayKey } from '../../core/tasks/queue/keys.js';
-import { SPEC } from '../core/tasks/worker/samples.js';
+import { countAwaited, parseGate } from '@synkti/core/tasks/gates/gate';
+import { countIndexes } from '@synkti/core/tasks/gates/ranges';
+import { countInOpenKey, expandOpenKey, parseArrayPart } from '@synkti/core/tasks/queue/arrays/arrays';
+import { arrayKey } from '@synkti/core/tasks/queue/keys';
+import { SPEC } from '@synkti/core/test/tasks/worker/samples';
 
 const ALL = [0, 99_999];
 

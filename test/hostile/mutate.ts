@@ -1,6 +1,6 @@
 /** Damages valid inputs, as an attacker or a faulty disk could. */
-import { randomInt } from '../../core/rng.js';
-import type { Rng } from '../../core/time.js';
+import { randomInt } from '@synkti/core/rng';
+import type { Rng } from '@synkti/core/time';
 
 const pick = <T>(rng: Rng, from: readonly T[]): T => from[randomInt(rng, from.length)] as T;
 

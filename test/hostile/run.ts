@@ -5,8 +5,8 @@
  */
 import { fork } from 'node:child_process';
 import { parseArgs } from 'node:util';
-import { forkRng, seededRng } from '../../core/rng.js';
-import { mutate } from './mutate.js';
+import { forkRng, seededRng } from '@synkti/core/rng';
+import { mutate } from './mutate.ts';
 
 const USAGE = `Usage: npm run hostile -- [options]
 
@@ -76,7 +76,7 @@ const replay = (place: string): string => `npm run hostile -- --from ${/\d+/.exe
 async function take(): Promise<void> {
   const tell = (message: string): void => void process.send?.(message);
   // Only this process needs the sources.
-  const { openTargets } = await import('./targets.js');
+  const { openTargets } = await import('./targets.ts');
   const targets = await openTargets();
   // A target that rejects all inputs would test only its first check.
   for (const target of targets) {

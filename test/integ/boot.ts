@@ -3,19 +3,19 @@
  * their roles, processes ask for the node's, and a submitter tries to get the privileges of the agent. All of this
  * happens in the rehearsal's own network, which has no way out.
  *
- * Run it as root with `npx tsx test/integ/boot.ts` after `npm run build`. With the argument
+ * Run it as root with `node test/integ/boot.ts` after `npm run build`. With the argument
  * `containers`, the cluster has `processes: false`. With `inspection`, a user also looks into tasks.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, readlinkSync } from 'node:fs';
-import { zip } from '../../aws/zip.js';
-import { openKey, workdirKey } from '../../core/tasks/queue/keys.js';
-import { taskFrom } from '../../core/tasks/queue/submission.js';
-import { wallMs } from '../../core/time.js';
-import { buildImage } from '../agent/drivers/engine.js';
-import { buildClientImage } from './clients/image.js';
-import { check, journey, ROOT, say, type User } from './journeys/shell.js';
-import { compareProbe } from './probe/compare.js';
+import { buildImage } from '@synkti/agent/test/drivers/engine';
+import { zip } from '@synkti/aws/zip';
+import { openKey, workdirKey } from '@synkti/core/tasks/queue/keys';
+import { taskFrom } from '@synkti/core/tasks/queue/submission';
+import { wallMs } from '@synkti/core/time';
+import { buildClientImage } from './clients/image.ts';
+import { check, journey, ROOT, say, type User } from './journeys/shell.ts';
+import { compareProbe } from './probe/compare.ts';
 
 const IMAGE = 'public.ecr.aws/synkti-test/web:1';
 const CLIENTS = 'public.ecr.aws/synkti-test/clients:1';
@@ -34,7 +34,7 @@ interface Submitter {
 await journey(async (user) => {
   buildImage(IMAGE, 'CMD ["/bin/httpd", "-f", "-p", "80", "-h", "/"]');
   buildClientImage(user, CLIENTS);
-  const app = `npx tsx test/lib/node/boot-app.ts ${IMAGE} ${CLIENTS} ${only}`;
+  const app = `node test/lib/node/boot-app.ts ${IMAGE} ${CLIENTS} ${only}`;
   const flags = '--boot --notice 30s --wait 3m --interrupt 0@3s --keep';
   const rehearsal = user.start(`${CLI} rehearse --app '${app}' ${flags}`, ROOT);
   try {

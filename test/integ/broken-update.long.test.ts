@@ -1,12 +1,12 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Run } from '@synkti/cli/test/spawn';
+import { findBundles } from '@synkti/rehearsal/setup';
 import { Duration } from 'aws-cdk-lib';
 import { expect, it } from 'vitest';
-import { FileSource, Workload } from '../../lib/index.js';
-import { findBundles } from '../../tools/rehearsal/bundles.js';
-import { Run } from '../tools/cli/spawn.js';
-import { synthesizeCluster } from './template.js';
+import { FileSource, Workload } from '../../lib/index.ts';
+import { synthesizeCluster } from './template.ts';
 
 it.concurrent('reports a new version that never becomes healthy, also if EC2 interrupts the node that updates', async () => {
   const folder = mkdtempSync(join(tmpdir(), 'broken-update-'));

@@ -1,5 +1,5 @@
 /** Runs the command line of the previous release against the data that this version stores. upgrade.ts has a rehearsal for it. */
-import { check, type User } from './journeys/shell.js';
+import { check, type User } from './journeys/shell.ts';
 
 const CLUSTER = '--cluster rehearsal';
 /** Commands whose output programs read. */

@@ -1,13 +1,13 @@
 /**
  * Rehearses services that come from ECS in real containers, each with an interruption: examples/cdk/company, and an app
- * with the fields of a container definition. Run it with `npx tsx test/integ/company.ts` after `npm run build` and
+ * with the fields of a container definition. Run it with `node test/integ/company.ts` after `npm run build` and
  * `npm run jsii`. It needs Docker, BusyBox, nginx, and a `python3` with pip and boto3, but no registry. The argument
  * `example` or `fields` selects one of the two.
  */
 import { join } from 'node:path';
-import { buildImage } from '../agent/drivers/engine.js';
-import { nginxImage, pythonImage } from './base-images.js';
-import { check, journey, ROOT, say, type User } from './journeys/shell.js';
+import { buildImage } from '@synkti/agent/test/drivers/engine';
+import { nginxImage, pythonImage } from '@synkti/testing/base-images';
+import { check, journey, ROOT, say, type User } from './journeys/shell.ts';
 
 const REGISTRY = 'synkti-test';
 // A stop gets at most a quarter of the notice. With 40 s, both apps have their whole stopTimeout of 10 s, as on AWS.
@@ -39,7 +39,7 @@ function rehearseExample(user: User): void {
 }
 
 function rehearseFields(user: User): void {
-  const app = `npx tsx test/lib/ecs-fields-app.ts ${buildImage(`${REGISTRY}/fields:1`)} ${user.folder}`;
+  const app = `node test/lib/ecs-fields-app.ts ${buildImage(`${REGISTRY}/fields:1`)} ${user.folder}`;
   const report = user.shell(`${REHEARSE} --app '${app}' --path /index.html`, { cwd: ROOT });
   say(report);
   check(/All \d+ checks passed/.test(report), 'each field of a container definition has its effect', report);

@@ -1,13 +1,12 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { evaluate } from '@synkti/client/checks';
+import type { AwsEmulator } from '@synkti/emulator/test/internals';
+import { run } from '@synkti/rehearsal';
+import { findBundles, readSettings } from '@synkti/rehearsal/setup';
 import { afterAll, expect, it } from 'vitest';
-import { evaluate } from '../../tools/client/checks/report.js';
-import type { AwsEmulator } from '../../tools/emulator/emulator.js';
-import { findBundles } from '../../tools/rehearsal/bundles.js';
-import { run } from '../../tools/rehearsal/run.js';
-import { readSettings } from '../../tools/rehearsal/settings.js';
-import { synthesizeCluster } from './template.js';
+import { synthesizeCluster } from './template.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'synkti-denied-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));

@@ -1,6 +1,6 @@
 /**
  * Rehearses the examples for Dask and torchrun with the real engines, and interrupts both workers during the job. Run it
- * with `npx tsx test/integ/engines.ts dask` or `torchrun` after `npm run build`. The `python3` on the PATH needs the
+ * with `node test/integ/engines.ts dask` or `torchrun` after `npm run build`. The `python3` on the PATH needs the
  * packages `dask` and `distributed`, or `torch` and `boto3`.
  *
  * With `--plain`, the workload has no `stopWhen` and no health check, and the script only prints its figures. Other
@@ -9,7 +9,7 @@
 import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, journey, ROOT, say, type User } from './journeys/shell.js';
+import { check, journey, ROOT, say, type User } from './journeys/shell.ts';
 
 const [engine = 'dask', ...flags] = process.argv.slice(2);
 const isPlain = flags.includes('--plain');
@@ -28,7 +28,7 @@ while step < ${STEPS}:
 `;
 
 function rehearse(user: User, job: string, interruptAt: string): string {
-  const app = `npx tsx --tsconfig tsconfig.cdk.json test/lib/engines-app.ts ${engine} ${isPlain ? 'plain' : ''}`;
+  const app = `node --conditions=synkti-source test/lib/engines-app.ts ${engine} ${isPlain ? 'plain' : ''}`;
   const scenario = ['--interrupt', `1,2@${interruptAt}`, '--notice', '90s', '--wait', '5m'];
   const others = ['--keep-logs', logFolder(user), ...flags.filter((flag) => flag !== '--plain')];
   const args = ['dist/synkti.mjs', 'rehearse', '--app', app, '--run', `python3 -B ${job}`, ...scenario, ...others];

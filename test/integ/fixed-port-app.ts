@@ -1,6 +1,6 @@
 /** The health check of this app has a port of its own, so the nodes of a rehearsal cannot share an address. */
 import { App, aws_ec2 as ec2, Stack } from 'aws-cdk-lib';
-import { SynktiCluster, Workload } from '../../lib/index.js';
+import { SynktiCluster, Workload } from '../../lib/index.ts';
 
 const stack = new Stack(new App(), 'Shop');
 new SynktiCluster(stack, 'Web', {

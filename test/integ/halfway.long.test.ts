@@ -6,19 +6,16 @@
  * example in turn.
  */
 import { join } from 'node:path';
+import type { ResourceEvent } from '@synkti/emulator';
+import { type AwsEmulator, deploy, parseTemplate, startEmulator } from '@synkti/emulator';
+import { eventually } from '@synkti/emulator/test/eventually';
+import { creationOrder, dependencyGraph, type Graph } from '@synkti/emulator/test/internals';
+import { placesOf } from '@synkti/rehearsal/app';
+import { clientConfig, remainingResources, templateHooks, withoutWait } from '@synkti/rehearsal/test/internals';
 import { Stack } from 'aws-cdk-lib';
 import { describe, expect, it } from 'vitest';
-import type { ResourceEvent } from '../../tools/emulator/cloudformation/engine.js';
-import { creationOrder, dependencyGraph, type Graph } from '../../tools/emulator/cloudformation/graph.js';
-import { type AwsEmulator, deploy, parseTemplate, startEmulator } from '../../tools/emulator/index.js';
-import { withoutWait } from '../../tools/rehearsal/stack/change.js';
-import { templateHooks } from '../../tools/rehearsal/stack/hooks.js';
-import { remainingResources } from '../../tools/rehearsal/stack/inventory.js';
-import { placesOf } from '../../tools/rehearsal/stack/places.js';
-import { clientConfig } from '../../tools/rehearsal/stage.js';
-import { EXAMPLES } from '../lib/examples.js';
-import { newApp } from '../lib/synth.js';
-import { eventually } from '../tools/emulator/eventually.js';
+import { EXAMPLES } from '../lib/examples.ts';
+import { newApp } from '../lib/synth.ts';
 
 const REGION = 'eu-west-1';
 const EVERY_RESOURCE = process.env.SYNKTI_TEST_EVERY_RESOURCE === 'true';

@@ -1,7 +1,7 @@
 /**
  * Deploys the example stack with the real fallback functions to MiniStack, an AWS emulator by other authors. It checks
  * the replacement after a notice, after a termination, and by the reconciler, then an update, a failed deployment with its
- * rollback, and the deletion. Run it with `npx tsx test/integ/ministack.ts` after `npm run build`. It needs the command `ministack` from PyPI.
+ * rollback, and the deletion. Run it with `node test/integ/ministack.ts` after `npm run build`. It needs the command `ministack` from PyPI.
  *
  * All connections use loopback. MiniStack gives every caller the same identity, so no agents run. This script
  * writes the release record in their place.
@@ -17,11 +17,11 @@ import { DescribeInstancesCommand, EC2Client, TerminateInstancesCommand } from '
 import { CreateBucketCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
 import { ListQueuesCommand, SendMessageCommand, SQSClient } from '@aws-sdk/client-sqs';
 import { GetParameterCommand, PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
-import { zip } from '../../aws/zip.js';
-import { RELEASE_KEY, type ReleaseRecord, releaseText } from '../../core/release/record.js';
-import { parseSpec } from '../../core/spec/parse.js';
-import { countedSpec, type Spec } from '../../core/spec/spec.js';
-import { provenOf, recordOf, trialOf } from '../core/release-fixtures.js';
+import { zip } from '@synkti/aws/zip';
+import { RELEASE_KEY, type ReleaseRecord, releaseText } from '@synkti/core/release/record';
+import { parseSpec } from '@synkti/core/spec/parse';
+import { countedSpec, type Spec } from '@synkti/core/spec/spec';
+import { provenOf, recordOf, trialOf } from '@synkti/core/test/release-fixtures';
 
 const ROOT = join(import.meta.dirname, '../..');
 const REGION = 'us-east-1';
@@ -275,7 +275,7 @@ if (spawnSync('ministack', ['--help']).status !== 0) {
 const folder = mkdtempSync(join(tmpdir(), 'synkti-ministack-'));
 let server: ChildProcess | null = null;
 try {
-  const synth = spawnSync('npx', ['tsx', 'bin/app.ts'], {
+  const synth = spawnSync(process.execPath, ['bin/app.ts'], {
     cwd: ROOT,
     env: { ...process.env, CDK_OUTDIR: folder },
     encoding: 'utf8',

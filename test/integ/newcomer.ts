@@ -1,8 +1,8 @@
 import { cpSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { documents } from '../sources.js';
-import { programOf } from './fragments.js';
-import { journey, ROOT, say } from './journeys/shell.js';
+import { documents } from '../sources.ts';
+import { programOf } from './fragments.ts';
+import { journey, ROOT, say } from './journeys/shell.ts';
 
 const NAGGED = `
 import { Validations } from 'aws-cdk-lib';

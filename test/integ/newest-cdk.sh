@@ -21,6 +21,6 @@ ln -s "$root/dist" .
 for path in "$root"/node_modules/*; do [ -e "node_modules/${path##*/}" ] || ln -s "$path" node_modules/; done
 PATH=$root/node_modules/.bin:$PATH
 
-CDK_OUTDIR=cdk.out CDK_CONTEXT_JSON='{"@aws-cdk/core:validateAgainstDefaultRules": true}' tsx bin/app.ts
+CDK_OUTDIR=cdk.out CDK_CONTEXT_JSON='{"@aws-cdk/core:validateAgainstDefaultRules": true}' node bin/app.ts
 SYNKTI_TEST_LONG=true vitest run --maxWorkers=1 test/lib/examples.long.test.ts
-TSX_TSCONFIG_PATH=$folder/tsconfig.cdk.json tsx test/lib/cfn-lint.ts
+node --conditions=synkti-source test/lib/cfn-lint.ts

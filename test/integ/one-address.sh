@@ -19,12 +19,12 @@ cd "$home/synkti"
 "${as_user[@]}" python3 -m venv "$home/venv"
 time "${as_user[@]}" pip install --quiet "git+file://$home/synkti"
 # That network reaches no index, so the user's settings of pip name a folder.
-"${as_user[@]}" pip download --quiet --dest "$home/wheels" numpy packaging "$(grep -o 'uv==[0-9.]*' tools/client/run/node/install.py)"
-with_one_address "${as_user[@]}" PIP_NO_INDEX=1 PIP_FIND_LINKS="$home/wheels" npx tsx test/integ/journeys/one-address.ts
+"${as_user[@]}" pip download --quiet --dest "$home/wheels" numpy packaging "$(grep -o 'uv==[0-9.]*' packages/node-scripts/run/install.py)"
+with_one_address "${as_user[@]}" PIP_NO_INDEX=1 PIP_FIND_LINKS="$home/wheels" node test/integ/journeys/one-address.ts
 with_one_address "${as_user[@]}" npm test
 
 # Another rehearsal names one command, and passes after it.
-export REHEARSAL='node dist/synkti.mjs rehearse --app "npx tsx test/integ/fixed-port-app.ts" --interrupt 0@1s'
+export REHEARSAL='node dist/synkti.mjs rehearse --app "node test/integ/fixed-port-app.ts" --interrupt 0@1s'
 with_one_address bash -ec '
   advice=$("$@" sh -c "$REHEARSAL" 2>&1) && exit 1
   echo "$advice"

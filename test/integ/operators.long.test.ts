@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { DescribeInstancesCommand, EC2Client } from '@aws-sdk/client-ec2';
 import { SendCommandCommand, SSMClient } from '@aws-sdk/client-ssm';
 import { AssumeRoleCommand, STSClient } from '@aws-sdk/client-sts';
+import { type Ended, Run } from '@synkti/cli/test/spawn';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type Ended, Run } from '../tools/cli/spawn.js';
 
 type Role = 'reader' | 'operator' | 'keeper' | 'submitter';
 const DENIED = /AccessDenied|not authorized|may not call/;
@@ -13,7 +13,7 @@ let rehearsal: Run;
 const variable = (name: string): string => new RegExp(`export ${name}=(\\S+)`).exec(rehearsal.out)?.[1] ?? '';
 
 beforeAll(async () => {
-  const app = `npx tsx ${join(import.meta.dirname, '../lib/operators-app.ts')}`;
+  const app = `node ${join(import.meta.dirname, '../lib/operators-app.ts')}`;
   const scenario = ['--interrupt', '1@1s', '--rate', '5', '--wait', '2m'];
   rehearsal = new Run(['rehearse', '--app', app, '--cluster', 'web', ...scenario, '--keep']);
   await rehearsal.shows('aws ssm get-parameter');

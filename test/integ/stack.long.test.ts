@@ -2,19 +2,17 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { EventBridgeClient, PutRuleCommand } from '@aws-sdk/client-eventbridge';
+import { clientOptions } from '@synkti/aws/client';
+import { TAG } from '@synkti/core/cloud/tags';
+import { unneeded } from '@synkti/emulator/test/iam/needed';
+import type { AwsEmulator, InstanceView } from '@synkti/emulator/test/internals';
+import { type RunEnd, run } from '@synkti/rehearsal';
+import { evaluateRehearsal, type HeldOpen } from '@synkti/rehearsal/report';
+import { findBundles, readSettings } from '@synkti/rehearsal/setup';
+import { clientConfig } from '@synkti/rehearsal/test/internals';
 import { Size } from 'aws-cdk-lib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { clientOptions } from '../../aws/client.js';
-import { TAG } from '../../core/cloud/tags.js';
-import type { AwsEmulator, InstanceView } from '../../tools/emulator/emulator.js';
-import { findBundles } from '../../tools/rehearsal/bundles.js';
-import { evaluateRehearsal } from '../../tools/rehearsal/checks/checks.js';
-import type { HeldOpen } from '../../tools/rehearsal/report/session.js';
-import { type RunEnd, run } from '../../tools/rehearsal/run.js';
-import { readSettings } from '../../tools/rehearsal/settings.js';
-import { clientConfig } from '../../tools/rehearsal/stage.js';
-import { unneeded } from '../tools/emulator/iam/needed.js';
-import { synthesizeCluster } from './template.js';
+import { synthesizeCluster } from './template.ts';
 
 /**
  * One rehearsal in which the nodes and all functions act. Then each IAM call is evaluated again without one statement,
@@ -194,7 +192,7 @@ describe('a rehearsal with a stack', () => {
       .filter((one) => one !== 'WebFallbackLifecycleRole ReadConsoles')
       // This counts only after CloudFormation has deleted the separate policy, as in lib/fallback/permissions.test.ts.
       .filter((one) => one !== 'WebFallbackLifecycleRole FindResults')
-      // The reconciler asks ECR only for its images, as in test/aws/registry.test.ts. This cluster has none.
+      // The reconciler asks ECR only for its images, as in aws/test/registry.test.ts. This cluster has none.
       .filter((one) => one !== 'WebFallbackReconcilerRole FindImages')
       // The reconciler publishes events about tasks, empty slots, and required actions. This rehearsal has none of them.
       .filter((one) => !/^WebFallbackReconcilerRole\w* Publish(ed)?Events$/.test(one));

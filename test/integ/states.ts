@@ -1,7 +1,7 @@
 /**
  * Runs the state machine of examples/cdk/pipeline.ts in MiniStack, an AWS emulator by other authors. Its tasks run on the
  * agents of a rehearsal, which forwards the answers to MiniStack. Run it with
- * `npx tsx --tsconfig tsconfig.cdk.json test/integ/states.ts` after `npm run build`. It needs Python 3 and the command
+ * `node --conditions=synkti-source test/integ/states.ts` after `npm run build`. It needs Python 3 and the command
  * `ministack` from PyPI.
  */
 import { spawn, spawnSync } from 'node:child_process';
@@ -9,11 +9,11 @@ import { readFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { zip } from '@synkti/aws/zip';
+import { signedHeaders } from '@synkti/emulator/test/sign';
 import { App, aws_ec2 as ec2, Stack, aws_sns as sns } from 'aws-cdk-lib';
-import { zip } from '../../aws/zip.js';
-import { pipeline } from '../../examples/cdk/pipeline.js';
-import { signedHeaders } from '../tools/emulator/sign.js';
-import { check, journey, ROOT, type User } from './journeys/shell.js';
+import { pipeline } from '../../examples/cdk/pipeline.ts';
+import { check, journey, ROOT, type User } from './journeys/shell.ts';
 
 const ACCOUNT = '123456789012';
 const REGION = 'us-east-1';

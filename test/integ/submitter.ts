@@ -1,17 +1,17 @@
 /**
  * A role with only `grantSubmit` follows the log of a running task, and finds tasks in the index that the reconciler
  * writes. The emulator enforces the policies of both. Run it with
- * `npx tsx test/integ/submitter.ts` after `npm run build`.
+ * `node test/integ/submitter.ts` after `npm run build`.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { S3Client } from '@aws-sdk/client-s3';
 import { AssumeRoleCommand, STSClient } from '@aws-sdk/client-sts';
+import { queueStore } from '@synkti/aws/tasks/store';
+import { HEAD_KEY } from '@synkti/core/tasks/queue/store/journal-index';
 import { App, aws_ec2 as ec2, aws_iam as iam, Stack } from 'aws-cdk-lib';
-import { queueStore } from '../../aws/tasks/store.js';
-import { HEAD_KEY } from '../../core/tasks/queue/store/journal-index.js';
-import { SynktiCluster, Workload } from '../../lib/index.js';
-import { check, journey, ROOT, type User } from './journeys/shell.js';
+import { SynktiCluster, Workload } from '../../lib/index.ts';
+import { check, journey, ROOT, type User } from './journeys/shell.ts';
 
 const CLI = `${process.execPath} ${join(ROOT, 'dist/synkti.mjs')}`;
 const [ACCOUNT, REGION] = ['123456789012', 'us-east-1'];

@@ -1,5 +1,6 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { findBundles } from '@synkti/rehearsal/setup';
 import { App, Duration, aws_ec2 as ec2, Stack } from 'aws-cdk-lib';
 import {
   type CapacityOptions,
@@ -7,8 +8,7 @@ import {
   SynktiCluster,
   type SynktiClusterProps,
   Workload,
-} from '../../lib/index.js';
-import { findBundles } from '../../tools/rehearsal/bundles.js';
+} from '../../lib/index.ts';
 
 /** Synthesizes a stack with a cluster and a load balancer. Returns the path of its template. */
 export function synthesizeCluster(

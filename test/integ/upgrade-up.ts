@@ -1,16 +1,16 @@
 /**
  * The `synkti up` of the previous release creates a cluster in a rehearsal, and that of this version upgrades it while tasks
- * are open. Run it with `npx tsx test/integ/upgrade-up.ts` after `npm run prepack`. It needs the repository's history.
+ * are open. Run it with `node test/integ/upgrade-up.ts` after `npm run prepack`. It needs the repository's history.
  */
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { CloudFormationClient, DescribeStackResourcesCommand } from '@aws-sdk/client-cloudformation';
-import { VERSION } from '../../tools/sim/version.js';
-import { buildRelease } from '../released/build.js';
-import { linkCdkOfUp, linkThisVersion } from '../released/install.js';
-import { releaseOf } from '../released/releases.js';
-import { inAccount, leaveRealAccount } from './journeys/account.js';
-import { check, journey, type User } from './journeys/shell.js';
+import { VERSION } from '@synkti/simulator';
+import { releaseOf } from '@synkti/testing/releases';
+import { buildRelease } from '../released/build.ts';
+import { linkCdkOfUp, linkThisVersion } from '../released/install.ts';
+import { inAccount, leaveRealAccount } from './journeys/account.ts';
+import { check, journey, type User } from './journeys/shell.ts';
 
 const { version } = releaseOf();
 const OLD = `node ${join(buildRelease(version), 'dist/synkti.mjs')}`;

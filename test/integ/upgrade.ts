@@ -1,17 +1,17 @@
 /**
  * Deploys this version over a cluster of the previous release, with traffic, tasks, and interruptions. One deployment
  * succeeds and is rolled back, and another one fails halfway. It also runs that release's command line against new data.
- * Run it with `npx tsx test/integ/upgrade.ts` after `npm run prepack`. It needs the repository's history.
+ * Run it with `node test/integ/upgrade.ts` after `npm run prepack`. It needs the repository's history.
  */
 
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { buildRelease } from '../released/build.js';
-import { linkPackage, linkThisVersion } from '../released/install.js';
-import { releaseOf } from '../released/releases.js';
-import { checkCommandLine, compareJson, storeNewData } from './command-lines.js';
-import { leaveRealAccount } from './journeys/account.js';
-import { check, journey, REHEARSED, ROOT, type User } from './journeys/shell.js';
+import { releaseOf } from '@synkti/testing/releases';
+import { buildRelease } from '../released/build.ts';
+import { linkPackage, linkThisVersion } from '../released/install.ts';
+import { checkCommandLine, compareJson, storeNewData } from './command-lines.ts';
+import { leaveRealAccount } from './journeys/account.ts';
+import { check, journey, REHEARSED, ROOT, type User } from './journeys/shell.ts';
 
 const RELEASE = buildRelease(releaseOf().version);
 const OLD = `node ${join(RELEASE, 'dist/synkti.mjs')}`;

@@ -1,12 +1,12 @@
+import { HINT_PORT } from '@synkti/agent/relay/peers';
+import { parseSpec } from '@synkti/core/spec/parse';
 import { Duration, aws_elasticloadbalancingv2 as elbv2, Stack } from 'aws-cdk-lib';
 import { Annotations, Match, Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { HINT_PORT } from '../../agent/relay/peers.js';
-import { parseSpec } from '../../core/spec/parse.js';
-import { AnswerRelay, type AnswerRelayProps, LoadBalancing, SynktiCluster, Workload } from '../../lib/index.js';
-import { RELAY } from './cost.js';
-import { deployed } from './resolve.js';
-import { complaints, newStack, WEB } from './synth.js';
+import { AnswerRelay, type AnswerRelayProps, LoadBalancing, SynktiCluster, Workload } from '../../lib/index.ts';
+import { RELAY } from './cost.ts';
+import { deployed } from './resolve.ts';
+import { complaints, newStack, WEB } from './synth.ts';
 
 function synthRelay(props: Partial<AnswerRelayProps> = {}, loadBalancing?: LoadBalancing) {
   const { stack, vpc } = newStack();

@@ -1,8 +1,8 @@
 import { Stack } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { APPS } from './apps.js';
-import { newApp } from './synth.js';
+import { APPS } from './apps.ts';
+import { newApp } from './synth.ts';
 
 /** Returns the circular dependency in the error of `Template`, without properties. Null if there is none. */
 function circleIn(stack: Stack): string | null {

@@ -33,7 +33,7 @@ import {
   aws_sqs as sqs,
   aws_events_targets as targets,
 } from 'aws-cdk-lib';
-import { FileSource, LoadBalancing, SynktiCluster, Workload } from '../../lib/index.js';
+import { FileSource, LoadBalancing, SynktiCluster, Workload } from '../../lib/index.ts';
 
 const GPU_TYPES = ['g5.xlarge', 'g5.2xlarge', 'g6.xlarge', 'g6.2xlarge'].map((name) => new ec2.InstanceType(name));
 

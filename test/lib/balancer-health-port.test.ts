@@ -1,9 +1,9 @@
 import type { aws_elasticloadbalancingv2 as elbv2 } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { expect, it } from 'vitest';
-import { SynktiCluster, Workload } from '../../lib/index.js';
-import { deployed } from './resolve.js';
-import { newStack } from './synth.js';
+import { SynktiCluster, Workload } from '../../lib/index.ts';
+import { deployed } from './resolve.ts';
+import { newStack } from './synth.ts';
 
 it.each([
   ['8081', { balancerHealthPort: 8081 }],

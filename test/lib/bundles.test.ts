@@ -4,7 +4,7 @@ import { pathToFileURL } from 'node:url';
 import { App, Stack } from 'aws-cdk-lib';
 import { build } from 'esbuild';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { bundle } from '../../lib/bundles.js';
+import { bundle } from '../../lib/bundles.ts';
 
 const inApp = (bundles: string): Stack => new Stack(new App({ context: { 'synkti:bundles': bundles } }), 'Test');
 

@@ -1,20 +1,19 @@
 /**
  * Checks the templates of all examples, of other apps, and of `synkti verify-aws` with cfn-lint, including circular
- * dependencies. Run it with `npx tsx test/lib/cfn-lint.ts`. It is skipped without cfn-lint. Install it with
+ * dependencies. Run it with `node --conditions=synkti-source test/lib/cfn-lint.ts`. It is skipped without cfn-lint. Install it with
  * `pip install cfn-lint`.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { DEFAULTS } from '@synkti/client/up';
+import { ALL, templateFor } from '@synkti/diagnostics/experiments';
 import { App } from 'aws-cdk-lib';
-import { DEFAULTS } from '../../tools/client/up/settings.js';
-import { ALL } from '../../tools/client/verify/experiments.js';
-import { templateFor } from '../../tools/client/verify/template.js';
-import { APPS } from './apps.js';
-import { endToEndStacks } from './end-to-end-app.js';
-import { EXAMPLES } from './examples.js';
-import { PLAIN, stackOfUp, TEAM } from './up-app.js';
+import { APPS } from './apps.ts';
+import { endToEndStacks } from './end-to-end-app.ts';
+import { EXAMPLES } from './examples.ts';
+import { PLAIN, stackOfUp, TEAM } from './up-app.ts';
 
 const BUNDLES = join(import.meta.dirname, 'bundles');
 

@@ -1,10 +1,11 @@
 /** Who can read and change the secrets of `synkti secrets`, according to IAM's simulator. */
+
+import { clusterSecretId } from '@synkti/core/tasks/cluster-secrets';
 import { aws_iam as iam } from 'aws-cdk-lib';
 import { describe, expect, it } from 'vitest';
-import { clusterSecretId } from '../../core/tasks/cluster-secrets.js';
-import { Workload } from '../../lib/index.js';
-import { ACCOUNT, isAllowed, policyOf, type Statement } from './iam.js';
-import { synth } from './synth.js';
+import { Workload } from '../../lib/index.ts';
+import { ACCOUNT, isAllowed, policyOf, type Statement } from './iam.ts';
+import { synth } from './synth.ts';
 
 const arnOf = (cluster: string): string =>
   `arn:aws:secretsmanager:eu-west-1:${ACCOUNT}:secret:${clusterSecretId(cluster, 'TOKEN')}-AbCdEf`;

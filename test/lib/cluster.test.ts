@@ -1,8 +1,8 @@
 import { aws_ec2 as ec2, Stack, Tags } from 'aws-cdk-lib';
 import { Match, Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { LoadBalancing, SynktiCluster, Workload } from '../../lib/index.js';
-import { complaints, newApp, newStack, synth, WEB } from './synth.js';
+import { LoadBalancing, SynktiCluster, Workload } from '../../lib/index.ts';
+import { complaints, newApp, newStack, synth, WEB } from './synth.ts';
 
 describe('SynktiCluster with defaults', () => {
   const { template } = synth();

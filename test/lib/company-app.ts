@@ -1,6 +1,6 @@
-/** One of the apps in `company-apps.ts`, for a rehearsal: `synkti rehearse --app "npx tsx test/lib/company-app.ts 'its name'"`. */
+/** One of the apps in `company-apps.ts`, for a rehearsal: `synkti rehearse --app "node test/lib/company-app.ts 'its name'"`. */
 import { App } from 'aws-cdk-lib';
-import { COMPANY_APPS } from './company-apps.js';
+import { COMPANY_APPS } from './company-apps.ts';
 
 const [name = ''] = process.argv.slice(2);
 const make = COMPANY_APPS[name];

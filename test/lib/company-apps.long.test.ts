@@ -2,18 +2,23 @@
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { parseSpec } from '@synkti/core/spec/parse';
+import { specParameterName } from '@synkti/core/spec/spec';
+import { startEmulator } from '@synkti/emulator';
+import type { AwsEmulator } from '@synkti/emulator/test/internals';
+import { stackOfAssembly } from '@synkti/rehearsal/app';
+import {
+  answerTo,
+  DeployedStacks,
+  type FoundStack,
+  requiredResources,
+  templateHooks,
+} from '@synkti/rehearsal/test/internals';
 import { App } from 'aws-cdk-lib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { parseSpec } from '../../core/spec/parse.js';
-import { specParameterName } from '../../core/spec/spec.js';
-import { type AwsEmulator, startEmulator } from '../../tools/emulator/emulator.js';
-import { type FoundStack, stackOfAssembly } from '../../tools/rehearsal/stack/assembly.js';
-import { requiredResources, templateHooks } from '../../tools/rehearsal/stack/hooks.js';
-import { answerTo } from '../../tools/rehearsal/stack/lookups.js';
-import { DeployedStacks } from '../../tools/rehearsal/stack/stacks.js';
-import { APPS } from './apps.js';
-import { COMPANY_APPS } from './company-apps.js';
-import { QUICK } from './synth.js';
+import { APPS } from './apps.ts';
+import { COMPANY_APPS } from './company-apps.ts';
+import { QUICK } from './synth.ts';
 
 /** Replaces the function of the cluster's custom resources, which would wait for nodes. */
 const ANSWERS = `export const handler = async ({ ResponseURL, PhysicalResourceId = 'x' }) => {

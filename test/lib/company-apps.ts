@@ -46,7 +46,7 @@ import {
   aws_wafv2 as wafv2,
 } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import { LoadBalancing, SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.js';
+import { LoadBalancing, SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.ts';
 
 const REGION = 'eu-west-1';
 const env = { region: REGION };

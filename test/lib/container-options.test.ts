@@ -1,3 +1,5 @@
+import { parseSpec } from '@synkti/core/spec/parse';
+import type { Spec } from '@synkti/core/spec/spec';
 import {
   Duration,
   aws_ec2 as ec2,
@@ -9,11 +11,9 @@ import {
 } from 'aws-cdk-lib';
 import { Match, Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { parseSpec } from '../../core/spec/parse.js';
-import type { Spec } from '../../core/spec/spec.js';
-import { type ContainerOptions, StopWhen, SynktiCluster, Workload } from '../../lib/index.js';
-import { deployed } from './resolve.js';
-import { newStack } from './synth.js';
+import { type ContainerOptions, StopWhen, SynktiCluster, Workload } from '../../lib/index.ts';
+import { deployed } from './resolve.ts';
+import { newStack } from './synth.ts';
 
 const SECRET = 'arn:aws:secretsmanager:us-east-1:111122223333:secret:login-AbCdEf';
 const ROLE = 'arn:aws:iam::111122223333:role/shop';

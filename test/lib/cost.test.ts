@@ -3,9 +3,9 @@ import { join } from 'node:path';
 import { aws_sns as sns } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { type MonitoringOptions, SynktiCluster } from '../../lib/index.js';
-import { dashboardCost, monthlyCost, NODES, PRICE, QUIET, STANDING, sumOf, usdText } from './cost.js';
-import { newStack, WEB } from './synth.js';
+import { type MonitoringOptions, SynktiCluster } from '../../lib/index.ts';
+import { dashboardCost, monthlyCost, NODES, PRICE, QUIET, STANDING, sumOf, usdText } from './cost.ts';
+import { newStack, WEB } from './synth.ts';
 
 const read = (page: string) => readFileSync(join(import.meta.dirname, `../../docs/${page}.md`), 'utf8');
 const PAGE = read('design/costs');

@@ -2,7 +2,7 @@
  * Calculates the monthly cost of a cluster from its template, without its instances and its load balancer. It uses list
  * prices of us-east-1 from February 2026, without a free tier. A test compares the result with docs/cost.md.
  */
-import { METRICS, type MetricName } from '../../core/metrics.js';
+import { METRICS, type MetricName } from '@synkti/core/metrics';
 
 interface Resource {
   readonly Type: string;

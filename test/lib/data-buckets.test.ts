@@ -1,8 +1,8 @@
+import { DATA_BUCKETS } from '@synkti/core/tasks/rules';
 import { aws_s3 as s3 } from 'aws-cdk-lib';
 import { expect, it } from 'vitest';
-import { DATA_BUCKETS } from '../../core/tasks/rules.js';
-import { Workload } from '../../lib/index.js';
-import { newStack } from './synth.js';
+import { Workload } from '../../lib/index.ts';
+import { newStack } from './synth.ts';
 
 it('the spec names the data buckets of tasks, also if there are none, because nodes accept any without the variable', () => {
   const { stack } = newStack();

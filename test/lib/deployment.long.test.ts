@@ -9,8 +9,8 @@ import {
 } from 'aws-cdk-lib';
 import { Annotations, Match, Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { LoadBalancing, SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.js';
-import { newApp, newStack, quickly, synth, WEB } from './synth.js';
+import { LoadBalancing, SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.ts';
+import { newApp, newStack, quickly, synth, WEB } from './synth.ts';
 
 const specOf = (template: Template): string =>
   JSON.stringify(

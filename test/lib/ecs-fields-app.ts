@@ -15,7 +15,7 @@ import {
   aws_secretsmanager as secretsmanager,
   aws_ssm as ssm,
 } from 'aws-cdk-lib';
-import { FileSource, SynktiCluster, Workload } from '../../lib/index.js';
+import { FileSource, SynktiCluster, Workload } from '../../lib/index.ts';
 
 const [image = '', folder = ''] = process.argv.slice(2);
 

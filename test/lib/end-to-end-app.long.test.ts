@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Template } from 'aws-cdk-lib/assertions';
 import { afterAll, expect, it } from 'vitest';
-import { CLUSTERS, endToEndStacks } from './end-to-end-app.js';
+import { CLUSTERS, endToEndStacks } from './end-to-end-app.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'synkti-end-to-end-'));
 afterAll(() => rmSync(folder, { recursive: true }));

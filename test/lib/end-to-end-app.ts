@@ -1,8 +1,8 @@
 /** Synthesizes the stacks of `verify-aws --end-to-end` in this process, with the construct's source. */
 import { join } from 'node:path';
 import type { App, Stack } from 'aws-cdk-lib';
-import { timerStack, webStack } from '../../bin/end-to-end-app.js';
-import { newApp, quickly } from './synth.js';
+import { timerStack, webStack } from '../../bin/end-to-end-app.ts';
+import { newApp, quickly } from './synth.ts';
 
 export const CLUSTERS = ['e2e-abc123-job', 'e2e-abc123-web'];
 

@@ -1,7 +1,7 @@
 /** The app for test/integ/engines.ts. Its arguments are `dask` or `torchrun`, and optionally `plain`. */
 import { App, CfnOutput, aws_ec2 as ec2, Stack, aws_s3 as s3 } from 'aws-cdk-lib';
-import { dask } from '../../examples/cdk/dask.js';
-import { torchrun } from '../../examples/cdk/torchrun.js';
+import { dask } from '../../examples/cdk/dask.ts';
+import { torchrun } from '../../examples/cdk/torchrun.ts';
 
 const [engine, variant] = process.argv.slice(2);
 const stack = new Stack(new App(), 'Engine', { env: { region: 'eu-west-1' } });

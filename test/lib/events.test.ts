@@ -1,10 +1,10 @@
+import { EVENTS } from '@synkti/core/fallback/cluster-events';
 import { type CfnElement, aws_sqs as sqs, aws_events_targets as targets } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { expect, it } from 'vitest';
-import { EVENTS } from '../../core/fallback/cluster-events.js';
-import { EVENT_NAMES } from '../../lib/events.js';
-import { SynktiCluster } from '../../lib/index.js';
-import { newStack, WEB } from './synth.js';
+import { EVENT_NAMES } from '../../lib/events.ts';
+import { SynktiCluster } from '../../lib/index.ts';
+import { newStack, WEB } from './synth.ts';
 
 it('sends the events of one cluster to a target', () => {
   const { stack, vpc } = newStack();

@@ -2,8 +2,8 @@ import { CfnResource, Stack, Validations } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { AwsSolutionsChecks } from 'cdk-nag';
 import { describe, expect, it } from 'vitest';
-import { EXAMPLES } from './examples.js';
-import { messages, newApp } from './synth.js';
+import { EXAMPLES } from './examples.ts';
+import { messages, newApp } from './synth.ts';
 
 describe.each(Object.entries(EXAMPLES))('example %s', (_name, make) => {
   const app = newApp();

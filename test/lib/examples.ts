@@ -9,13 +9,13 @@ import {
   aws_sns as sns,
   Validations,
 } from 'aws-cdk-lib';
-import { pipeline } from '../../examples/cdk/pipeline.js';
-import { processBehindAlb } from '../../examples/cdk/process-behind-alb.js';
-import { severalWorkloads } from '../../examples/cdk/several-workloads.js';
-import { vllm } from '../../examples/cdk/vllm.js';
-import { webService } from '../../examples/cdk/web-service.js';
-import type { SynktiCluster } from '../../lib/index.js';
-import { gpuBatch } from './gpu-batch.js';
+import { pipeline } from '../../examples/cdk/pipeline.ts';
+import { processBehindAlb } from '../../examples/cdk/process-behind-alb.ts';
+import { severalWorkloads } from '../../examples/cdk/several-workloads.ts';
+import { vllm } from '../../examples/cdk/vllm.ts';
+import { webService } from '../../examples/cdk/web-service.ts';
+import type { SynktiCluster } from '../../lib/index.ts';
+import { gpuBatch } from './gpu-batch.ts';
 
 /** Each example in its own stack. It imports other resources, so that cdk-nag checks only Synkti. */
 export const EXAMPLES: Readonly<Record<string, (app: App) => SynktiCluster>> = {

@@ -1,7 +1,7 @@
 /** GPU batch tasks on a fixed number of nodes. The data is in a bucket, and a role for CI can submit tasks. */
 import { Duration, aws_ec2 as ec2, type aws_iam as iam, Size, type aws_s3 as s3 } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
-import { RebalancePolicy, SynktiCluster, Workload } from '../../lib/index.js';
+import { RebalancePolicy, SynktiCluster, Workload } from '../../lib/index.ts';
 
 export function gpuBatch(scope: Construct, vpc: ec2.IVpc, data: s3.IBucket, ci: iam.IRole): SynktiCluster {
   const cluster = new SynktiCluster(scope, 'Training', {

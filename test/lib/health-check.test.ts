@@ -1,7 +1,7 @@
 import { Duration } from 'aws-cdk-lib';
 import { expect, it } from 'vitest';
-import { type HealthCheck, LoadBalancing, type TargetOptions, Workload } from '../../lib/index.js';
-import { synth } from './synth.js';
+import { type HealthCheck, LoadBalancing, type TargetOptions, Workload } from '../../lib/index.ts';
+import { synth } from './synth.ts';
 
 const { seconds, millis } = Duration;
 type Row = readonly [

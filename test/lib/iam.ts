@@ -1,8 +1,8 @@
 /** Evaluates the policies of a synthesized cluster with an IAM evaluator. */
 import { runSimulation } from '@cloud-copilot/iam-simulate';
 import type { Template } from 'aws-cdk-lib/assertions';
-import { fill } from './resolve.js';
-import { synth } from './synth.js';
+import { fill } from './resolve.ts';
+import { synth } from './synth.ts';
 
 export type Context = Readonly<Record<string, string | string[]>>;
 

@@ -1,10 +1,10 @@
+import { FEATURES } from '@synkti/core/tasks/queue/nodes/features';
 import { aws_ec2 as ec2, aws_s3 as s3 } from 'aws-cdk-lib';
 import { Match, Template } from 'aws-cdk-lib/assertions';
 import { expect, it } from 'vitest';
-import { FEATURES } from '../../core/tasks/queue/nodes/features.js';
-import { SynktiCluster } from '../../lib/index.js';
-import { RELEASE } from '../../lib/release.js';
-import { newApp, newStack, synth } from './synth.js';
+import { SynktiCluster } from '../../lib/index.ts';
+import { RELEASE } from '../../lib/release.ts';
+import { newApp, newStack, synth } from './synth.ts';
 
 it('imports a cluster from another stack by its name', () => {
   const { stack } = newStack(newApp(), 'Other');

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { aws_ec2, CfnOutput, Duration, Size, Stack } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { expect, it } from 'vitest';
-import { FileSource, LoadBalancing, Scaling, SynktiCluster, Workload } from '../../lib/index.js';
-import { idleCost, sumOf, usdText } from './cost.js';
-import { messages, newApp } from './synth.js';
+import { FileSource, LoadBalancing, Scaling, SynktiCluster, Workload } from '../../lib/index.ts';
+import { idleCost, sumOf, usdText } from './cost.ts';
+import { messages, newApp } from './synth.ts';
 
 const APPS = join(import.meta.dirname, '../../examples/init');
 const source = (name: string): string => readFileSync(join(APPS, name), 'utf8');

@@ -1,6 +1,5 @@
 /** Who can look into tasks, according to IAM's simulator. */
-import { aws_iam as iam } from 'aws-cdk-lib';
-import { expect, it } from 'vitest';
+
 import {
   answerPrefix,
   bellKey,
@@ -8,12 +7,14 @@ import {
   copyKey,
   INSPECTION,
   requestPrefix,
-} from '../../core/tasks/inspection/protocol.js';
-import { DATA_BUCKETS, violatedRule } from '../../core/tasks/rules.js';
-import { Workload } from '../../lib/index.js';
-import { FULL_SPEC } from '../core/tasks/worker/samples.js';
-import { BUCKET, isAllowed, policyOf } from './iam.js';
-import { synth } from './synth.js';
+} from '@synkti/core/tasks/inspection/protocol';
+import { DATA_BUCKETS, violatedRule } from '@synkti/core/tasks/rules';
+import { FULL_SPEC } from '@synkti/core/test/tasks/worker/samples';
+import { aws_iam as iam } from 'aws-cdk-lib';
+import { expect, it } from 'vitest';
+import { Workload } from '../../lib/index.ts';
+import { BUCKET, isAllowed, policyOf } from './iam.ts';
+import { synth } from './synth.ts';
 
 const lab = synth({ workload: Workload.tasks({ inspection: true }) });
 for (const grant of ['grantInspectTasks', 'grantSubmit', 'grantRead'] as const) {

@@ -1,11 +1,11 @@
+import { readTypeRequirements, type TypeRequirements } from '@synkti/core/sizes/allowed-types';
+import { parseSpec } from '@synkti/core/spec/parse';
 import { aws_ec2 as ec2, Size } from 'aws-cdk-lib';
 import { describe, expect, it } from 'vitest';
-import { readTypeRequirements, type TypeRequirements } from '../../core/sizes/allowed-types.js';
-import { parseSpec } from '../../core/spec/parse.js';
-import { type InstanceRequirements, type SynktiClusterProps, Workload } from '../../lib/index.js';
-import { makersOf, requireGpu } from '../../lib/instance-requirements.js';
-import { deployed } from './resolve.js';
-import { complaints, synth } from './synth.js';
+import { type InstanceRequirements, type SynktiClusterProps, Workload } from '../../lib/index.ts';
+import { makersOf, requireGpu } from '../../lib/instance-requirements.ts';
+import { deployed } from './resolve.ts';
+import { complaints, synth } from './synth.ts';
 
 const SMALL: InstanceRequirements = { vCpuMin: 2, vCpuMax: 4, memoryMin: Size.gibibytes(4) };
 const GPU: InstanceRequirements = { ...SMALL, acceleratorCountMin: 1 };

@@ -1,6 +1,6 @@
 import { aws_ec2 as ec2 } from 'aws-cdk-lib';
 import { expect, it } from 'vitest';
-import { instanceTypes } from '../../lib/capacity.js';
+import { instanceTypes } from '../../lib/capacity.ts';
 
 /**
  * Families that some Regions do not offer, although these Regions are enabled by default, from

@@ -1,11 +1,11 @@
+import { type AwsBehavior, UNVERIFIED_BEHAVIOR } from '@synkti/aws/behavior';
+import { launchRequest } from '@synkti/core/slots/launch';
+import { specOf } from '@synkti/core/test/fixtures';
 import { aws_ec2 as ec2 } from 'aws-cdk-lib';
 import { describe, expect, it } from 'vitest';
-import { type AwsBehavior, UNVERIFIED_BEHAVIOR } from '../../aws/behavior.js';
-import { launchRequest } from '../../core/slots/launch.js';
-import { instanceTypes } from '../../lib/capacity.js';
-import { specOf } from '../core/fixtures.js';
-import { findMissingPermission } from '../dst/permissions.js';
-import { nodeRights } from './launches.js';
+import { instanceTypes } from '../../lib/capacity.ts';
+import { findMissingPermission } from '../dst/permissions.ts';
+import { nodeRights } from './launches.ts';
 
 const PERMISSIONS = [
   'fleetTemplateResources',

@@ -1,11 +1,11 @@
 import { rmSync } from 'node:fs';
 import type { RequestLaunchTemplateData } from '@aws-sdk/client-ec2';
+import { parsePolicy } from '@synkti/emulator/test/internals';
 import { aws_ec2 as ec2, Tags } from 'aws-cdk-lib';
-import { SynktiCluster, type SynktiClusterProps } from '../../lib/index.js';
-import { parsePolicy } from '../../tools/emulator/iam/document.js';
-import type { NodeRights } from '../dst/permissions.js';
-import { fill } from './resolve.js';
-import { newApp, newStack, WEB } from './synth.js';
+import { SynktiCluster, type SynktiClusterProps } from '../../lib/index.ts';
+import type { NodeRights } from '../dst/permissions.ts';
+import { fill } from './resolve.ts';
+import { newApp, newStack, WEB } from './synth.ts';
 
 /** Synthesizes the cluster `web` with these instance types, in an app with these tags. */
 export function nodeRights(

@@ -7,14 +7,19 @@ import {
   DescribeStacksCommand,
 } from '@aws-sdk/client-cloudformation';
 import { ListBucketsCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
+import { LEASE_KEY } from '@synkti/core/fallback/lease';
+import { startEmulator } from '@synkti/emulator';
+import {
+  type AwsEmulator,
+  type EmulatorEvent,
+  openClients,
+  publishAssets,
+  readAssets,
+} from '@synkti/emulator/test/internals';
 import { Duration, aws_ec2 as ec2, Stack } from 'aws-cdk-lib';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { LEASE_KEY } from '../../core/fallback/lease.js';
-import { SynktiCluster, Workload } from '../../lib/index.js';
-import { publishAssets, readAssets } from '../../tools/emulator/cloudformation/assets.js';
-import { openClients } from '../../tools/emulator/cloudformation/clients.js';
-import { type AwsEmulator, type EmulatorEvent, startEmulator } from '../../tools/emulator/emulator.js';
-import { newApp } from './synth.js';
+import { SynktiCluster, Workload } from '../../lib/index.ts';
+import { newApp } from './synth.ts';
 
 const REGION = 'us-east-1';
 const ACCOUNT = '123456789012';

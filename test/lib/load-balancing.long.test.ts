@@ -7,8 +7,8 @@ import {
 } from 'aws-cdk-lib';
 import { Match, Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { LoadBalancing, SynktiCluster, Workload } from '../../lib/index.js';
-import { newStack, synth, WEB } from './synth.js';
+import { LoadBalancing, SynktiCluster, Workload } from '../../lib/index.ts';
+import { newStack, synth, WEB } from './synth.ts';
 
 const API = Workload.container({ name: 'api', image: 'x', port: 9000, healthCheck: { path: '/up' } });
 

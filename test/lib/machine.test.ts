@@ -1,8 +1,8 @@
 import { aws_ec2 as ec2, aws_kms as kms, Size } from 'aws-cdk-lib';
 import { Match, Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { SynktiCluster, type SynktiClusterProps } from '../../lib/index.js';
-import { complaints, newStack, synth, WEB } from './synth.js';
+import { SynktiCluster, type SynktiClusterProps } from '../../lib/index.ts';
+import { complaints, newStack, synth, WEB } from './synth.ts';
 
 function rootVolume(props: Partial<SynktiClusterProps>): Readonly<Record<string, unknown>> {
   const [template] = Object.values(synth(props).template.findResources('AWS::EC2::LaunchTemplate'));

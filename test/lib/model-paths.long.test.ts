@@ -12,8 +12,8 @@ import {
 } from 'aws-cdk-lib';
 import { Match, Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { LoadBalancing, SynktiCluster, Workload } from '../../lib/index.js';
-import { complaints, messages, newStack, synth } from './synth.js';
+import { LoadBalancing, SynktiCluster, Workload } from '../../lib/index.ts';
+import { complaints, messages, newStack, synth } from './synth.ts';
 
 const model = 'Qwen/Qwen3-8B';
 const WITH_KEY = Workload.vllm({ model, environment: { VLLM_API_KEY: 'key' } });

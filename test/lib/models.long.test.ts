@@ -8,8 +8,8 @@ import {
   type SynktiClusterProps,
   type VllmOptions,
   Workload,
-} from '../../lib/index.js';
-import { messages, newStack, quickly } from './synth.js';
+} from '../../lib/index.ts';
+import { messages, newStack, quickly } from './synth.ts';
 
 const FLAG = '--enable-scale-out';
 const model = 'Qwen/Qwen3-8B';

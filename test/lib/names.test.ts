@@ -1,13 +1,13 @@
+import { TAG } from '@synkti/core/cloud/tags';
+import { LEASE_KEY } from '@synkti/core/fallback/lease';
+import { launchRequest } from '@synkti/core/slots/launch';
+import { parseSpec } from '@synkti/core/spec/parse';
+import * as spec from '@synkti/core/spec/spec';
 import { Stack, Stage } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
 import { expect, it } from 'vitest';
-import { TAG } from '../../core/cloud/tags.js';
-import { LEASE_KEY } from '../../core/fallback/lease.js';
-import { launchRequest } from '../../core/slots/launch.js';
-import { parseSpec } from '../../core/spec/parse.js';
-import * as spec from '../../core/spec/spec.js';
-import * as names from '../../lib/names.js';
-import { newApp } from './synth.js';
+import * as names from '../../lib/names.ts';
+import { newApp } from './synth.ts';
 
 it('uses the same names as core/', () => {
   expect(names.TAG_CLUSTER).toBe(TAG.cluster);

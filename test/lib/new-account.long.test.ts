@@ -1,13 +1,14 @@
 /** Tests what fails only on AWS: roles that a new account lacks, other security groups, and the volumes and GPUs of LLMs. */
+
+import { DEFAULT_IMAGE } from '@synkti/client/doctor';
 import { aws_ec2 as ec2, Size, aws_s3 as s3 } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { expect, it } from 'vitest';
-import { instanceTypes } from '../../lib/capacity.js';
-import { ModelWeights, SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.js';
-import { templateDigest } from '../../lib/node/launch-template.js';
-import { DEFAULT_IMAGE } from '../../tools/client/doctor/dry-run.js';
-import { scriptOf } from './node/boot.js';
-import { newStack, quickly, synth, WEB } from './synth.js';
+import { instanceTypes } from '../../lib/capacity.ts';
+import { ModelWeights, SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.ts';
+import { templateDigest } from '../../lib/node/launch-template.ts';
+import { scriptOf } from './node/boot.ts';
+import { newStack, quickly, synth, WEB } from './synth.ts';
 
 /** Returns the statements of each policy that allows launches, as text. */
 const launchers = (template: Template): string[] =>

@@ -1,6 +1,6 @@
 /** Two clusters, and a role for each grant of the first one. */
 import { App, aws_ec2 as ec2, aws_iam as iam, Stack } from 'aws-cdk-lib';
-import { SynktiCluster, Workload } from '../../lib/index.js';
+import { SynktiCluster, Workload } from '../../lib/index.ts';
 
 const stack = new Stack(new App(), 'Shop', { env: { region: 'us-east-1' } });
 const vpc = new ec2.Vpc(stack, 'Vpc');

@@ -1,7 +1,8 @@
 /** Evaluates the node's policy with an IAM evaluator: it allows the calls of agents, and denies others. */
+
+import { permissionChecksOf } from '@synkti/client/test/internals';
+import { specOf } from '@synkti/core/test/fixtures';
 import { describe, expect, it } from 'vitest';
-import { permissionChecksOf } from '../../tools/client/doctor/gather-iam.js';
-import { specOf } from '../core/fixtures.js';
 import {
   ACCOUNT,
   BUCKET,
@@ -14,7 +15,7 @@ import {
   launchCalls,
   launchTags,
   policyOf,
-} from './iam.js';
+} from './iam.ts';
 
 const SELF = ec2('instance/i-0aaaaaaaaaaaaaaaa');
 const OTHER = ec2('instance/i-0bbbbbbbbbbbbbbbb');

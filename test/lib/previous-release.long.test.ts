@@ -1,13 +1,14 @@
 /** Nodes of the previous release must read the specs of this one, or an update replaces none of them. */
+
+import { NEEDS_HISTORY } from '@synkti/testing/releases';
 import { Stack } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { expect, it } from 'vitest';
-import * as current from '../formats/core.js';
-import { earlierRelease } from '../formats/release.js';
-import { NEEDS_HISTORY } from '../released/releases.js';
-import { EXAMPLES } from './examples.js';
-import { deployed } from './resolve.js';
-import { newApp } from './synth.js';
+import * as current from '../formats/core.ts';
+import { earlierRelease } from '../formats/release.ts';
+import { EXAMPLES } from './examples.ts';
+import { deployed } from './resolve.ts';
+import { newApp } from './synth.ts';
 
 it.each(Object.entries(EXAMPLES))('reads the spec of the example %s', NEEDS_HISTORY, async (_name, make) => {
   const earlier = await earlierRelease();

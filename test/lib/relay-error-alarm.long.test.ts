@@ -1,17 +1,16 @@
 /** From the responses of a broken engine, through real relays and the emulator's CloudWatch, to the construct's alarm. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CloudWatchClient } from '@aws-sdk/client-cloudwatch';
+import { errorPublisher } from '@synkti/agent/relay/error-metrics';
+import { AffinityRelays, listOf } from '@synkti/agent/test/relay/affinity-setup';
+import { ask, chat, listen } from '@synkti/agent/test/relay/setup';
+import { readAlarms } from '@synkti/aws/alarms';
+import { deploy, startEmulator } from '@synkti/emulator';
+import { clientConfig, LlmEngine } from '@synkti/rehearsal/test/internals';
 import { Template } from 'aws-cdk-lib/assertions';
 import { expect, it } from 'vitest';
-import { errorPublisher } from '../../agent/relay/error-metrics.js';
-import { readAlarms } from '../../aws/alarms.js';
-import { AnswerRelay, SynktiCluster } from '../../lib/index.js';
-import { deploy, startEmulator } from '../../tools/emulator/index.js';
-import { LlmEngine } from '../../tools/rehearsal/llm/engine.js';
-import { clientConfig } from '../../tools/rehearsal/stage.js';
-import { AffinityRelays, listOf } from '../agent/relay/affinity-setup.js';
-import { ask, chat, listen } from '../agent/relay/setup.js';
-import { complaints, newStack, WEB } from './synth.js';
+import { AnswerRelay, SynktiCluster } from '../../lib/index.ts';
+import { complaints, newStack, WEB } from './synth.ts';
 
 function synthAlarm() {
   const { stack, vpc } = newStack();

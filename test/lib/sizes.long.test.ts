@@ -1,15 +1,15 @@
 import { _InstanceType } from '@aws-sdk/client-ec2';
+import { instanceSize, taskCapacity } from '@synkti/core/hardware/instance-sizes';
+import { fits } from '@synkti/core/hardware/resources';
+import { parseSpec } from '@synkti/core/spec/parse';
+import { CATALOGUE } from '@synkti/emulator';
 import { aws_ec2 as ec2, Size, Stack } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { instanceSize, taskCapacity } from '../../core/hardware/instance-sizes.js';
-import { fits } from '../../core/hardware/resources.js';
-import { parseSpec } from '../../core/spec/parse.js';
-import { type CapacityOptions, Scaling, SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.js';
-import { architectureOf, taskLimit, typesUpTo, vCpusFor, vCpusOf } from '../../lib/instance-sizes.js';
-import { CATALOGUE } from '../../tools/emulator/index.js';
-import { deployed } from './resolve.js';
-import { complaints, messages, newApp, quickly } from './synth.js';
+import { type CapacityOptions, Scaling, SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.ts';
+import { architectureOf, taskLimit, typesUpTo, vCpusFor, vCpusOf } from '../../lib/instance-sizes.ts';
+import { deployed } from './resolve.ts';
+import { complaints, messages, newApp, quickly } from './synth.ts';
 
 const { X86_64, ARM_64 } = ec2.InstanceArchitecture;
 const task = (cpus: number, gib: number) => ({ cpus, memory: Size.gibibytes(gib) });

@@ -1,3 +1,5 @@
+import { parseSpec } from '@synkti/core/spec/parse';
+import type { Spec } from '@synkti/core/spec/spec';
 import {
   Aws,
   Duration,
@@ -9,8 +11,6 @@ import {
 } from 'aws-cdk-lib';
 import { Match, Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { parseSpec } from '../../core/spec/parse.js';
-import type { Spec } from '../../core/spec/spec.js';
 import {
   FileSource,
   RebalancePolicy,
@@ -18,10 +18,10 @@ import {
   SynktiCluster,
   type SynktiClusterProps,
   Workload,
-} from '../../lib/index.js';
-import { templateDigest } from '../../lib/node/launch-template.js';
-import { deployed } from './resolve.js';
-import { complaints, newApp, newStack, synth, WEB } from './synth.js';
+} from '../../lib/index.ts';
+import { templateDigest } from '../../lib/node/launch-template.ts';
+import { deployed } from './resolve.ts';
+import { complaints, newApp, newStack, synth, WEB } from './synth.ts';
 
 /** Returns the deployed value of the parameter. */
 function specText(props?: Partial<SynktiClusterProps>): string {

@@ -1,11 +1,11 @@
+import { parseSpec } from '@synkti/core/spec/parse';
 import { aws_s3 as s3, aws_sqs as sqs } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { expect, it } from 'vitest';
-import { parseSpec } from '../../core/spec/parse.js';
-import { sqsWorker } from '../../examples/cdk/sqs-worker.js';
-import { Scaling, SynktiCluster, Workload } from '../../lib/index.js';
-import { deployed } from './resolve.js';
-import { complaints, newStack } from './synth.js';
+import { sqsWorker } from '../../examples/cdk/sqs-worker.ts';
+import { Scaling, SynktiCluster, Workload } from '../../lib/index.ts';
+import { deployed } from './resolve.ts';
+import { complaints, newStack } from './synth.ts';
 
 function workers(messagesPerNode = 10) {
   const { stack, vpc } = newStack();

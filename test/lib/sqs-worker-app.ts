@@ -1,6 +1,6 @@
 /** The app for test/integ/sqs-worker.ts. Its optional argument is the `stopTimeout` of the worker, in seconds. */
 import { App, CfnOutput, Duration, aws_ec2 as ec2, Stack, aws_s3 as s3, aws_sqs as sqs } from 'aws-cdk-lib';
-import { sqsWorker } from '../../examples/cdk/sqs-worker.js';
+import { sqsWorker } from '../../examples/cdk/sqs-worker.ts';
 
 const [seconds] = process.argv.slice(2);
 const stack = new Stack(new App(), 'Orders', { env: { region: 'eu-west-1' } });

@@ -1,10 +1,10 @@
+import { parseKeyring } from '@synkti/core/gossip/keyring';
 import { Duration, aws_logs as logs, RemovalPolicy } from 'aws-cdk-lib';
 import { Match, Template } from 'aws-cdk-lib/assertions';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { parseKeyring } from '../../core/gossip/keyring.js';
-import { FileSource, SynktiCluster, Workload } from '../../lib/index.js';
-import { newStack, synth, WEB } from './synth.js';
+import { FileSource, SynktiCluster, Workload } from '../../lib/index.ts';
+import { newStack, synth, WEB } from './synth.ts';
 
 it('never changes the options of the gossip key, because an update would replace the key', () => {
   const [secret] = Object.values(synth().template.findResources('AWS::SecretsManager::Secret'));

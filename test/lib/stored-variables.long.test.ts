@@ -11,9 +11,9 @@ import {
 } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { SynktiCluster, Workload } from '../../lib/index.js';
-import { deployed, fill } from './resolve.js';
-import { messages, newStack, quickly } from './synth.js';
+import { SynktiCluster, Workload } from '../../lib/index.ts';
+import { deployed, fill } from './resolve.ts';
+import { messages, newStack, quickly } from './synth.ts';
 
 const image = 'public.ecr.aws/nginx/nginx:1.29';
 const mapOf = <T>(length: number, prefix: string, value: (index: number) => T): Record<string, T> =>

@@ -10,8 +10,8 @@ import {
   SynktiSubmitTask,
   type SynktiSubmitTaskProps,
   Workload,
-} from '../../lib/index.js';
-import { messages, newStack, synth } from './synth.js';
+} from '../../lib/index.ts';
+import { messages, newStack, synth } from './synth.ts';
 
 const { JsonPath } = sfn;
 

@@ -1,13 +1,13 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { SUSPEND_USERS } from '@synkti/agent/tasks/program/task-users';
+import { parseSpec } from '@synkti/core/spec/parse';
 import { Duration } from 'aws-cdk-lib';
 import { expect, it, onTestFinished } from 'vitest';
-import { SUSPEND_USERS } from '../../agent/tasks/program/task-users.js';
-import { parseSpec } from '../../core/spec/parse.js';
-import { type TasksOptions, Workload } from '../../lib/index.js';
-import { deployed } from './resolve.js';
-import { complaints, synth } from './synth.js';
+import { type TasksOptions, Workload } from '../../lib/index.ts';
+import { deployed } from './resolve.ts';
+import { complaints, synth } from './synth.ts';
 
 const BLOCK = `--uid-owner ${SUSPEND_USERS.first}-${SUSPEND_USERS.first + SUSPEND_USERS.count - 1} -j REJECT`;
 

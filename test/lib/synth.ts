@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { App, type AppProps, Aspects, aws_ec2 as ec2, Stack } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
-import { SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.js';
+import { SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.ts';
 
 /** Disables parts of CDK that take most of the time and that tests do not need. Stubs replace the built bundles. */
 export const QUICK = {

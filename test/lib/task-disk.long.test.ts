@@ -1,19 +1,19 @@
 /** `capacity.maxTaskDisk`, from the app to the volume that the emulator's EC2 makes. */
 import type { LaunchTemplateBlockDeviceMappingRequest } from '@aws-sdk/client-ec2';
+import { fleetInput } from '@synkti/aws/ec2';
+import type { LaunchRequest, RootVolume } from '@synkti/core/cloud/calls';
+import { launchRequest } from '@synkti/core/slots/launch';
+import { parseSpec } from '@synkti/core/spec/parse';
+import type { Spec } from '@synkti/core/spec/spec';
+import { volumesOf } from '@synkti/emulator/test/internals';
 import { aws_ec2 as ec2, aws_kms as kms, Size, type Stack, Tags } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { expect, it } from 'vitest';
-import { fleetInput } from '../../aws/ec2.js';
-import type { LaunchRequest, RootVolume } from '../../core/cloud/calls.js';
-import { launchRequest } from '../../core/slots/launch.js';
-import { parseSpec } from '../../core/spec/parse.js';
-import type { Spec } from '../../core/spec/spec.js';
-import { type CapacityOptions, Scaling, SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.js';
-import { volumesOf } from '../../tools/emulator/ec2/model/volumes.js';
-import { findMissingPermission } from '../dst/permissions.js';
-import { nodeRights } from './launches.js';
-import { deployed } from './resolve.js';
-import { complaints, newStack, quickly, WEB } from './synth.js';
+import { type CapacityOptions, Scaling, SynktiCluster, type SynktiClusterProps, Workload } from '../../lib/index.ts';
+import { findMissingPermission } from '../dst/permissions.ts';
+import { nodeRights } from './launches.ts';
+import { deployed } from './resolve.ts';
+import { complaints, newStack, quickly, WEB } from './synth.ts';
 
 const KEY = 'arn:aws:kms:eu-west-1:111122223333:key/1234abcd-12ab-34cd-56ef-1234567890ab';
 const maxTaskDisk = Size.gibibytes(1_000);

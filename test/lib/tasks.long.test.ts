@@ -1,8 +1,5 @@
-import { Duration, aws_ec2 as ec2, aws_ecr as ecr, aws_iam as iam, Size, aws_s3 as s3 } from 'aws-cdk-lib';
-import { Template } from 'aws-cdk-lib/assertions';
-import { describe, expect, it } from 'vitest';
-import { parseSpec } from '../../core/spec/parse.js';
-import { DEFAULT_TASKS } from '../../core/spec/workloads.js';
+import { parseSpec } from '@synkti/core/spec/parse';
+import { DEFAULT_TASKS } from '@synkti/core/spec/workloads';
 import {
   CHECKPOINTS,
   ENDED,
@@ -15,10 +12,13 @@ import {
   TASKS,
   UNSAVED,
   WORKDIRS,
-} from '../../core/tasks/queue/keys.js';
-import { FileSource, SynktiCluster, type TasksOptions, Workload } from '../../lib/index.js';
-import { deployed } from './resolve.js';
-import { messages, newStack, synth, WEB } from './synth.js';
+} from '@synkti/core/tasks/queue/keys';
+import { Duration, aws_ec2 as ec2, aws_ecr as ecr, aws_iam as iam, Size, aws_s3 as s3 } from 'aws-cdk-lib';
+import { Template } from 'aws-cdk-lib/assertions';
+import { describe, expect, it } from 'vitest';
+import { FileSource, SynktiCluster, type TasksOptions, Workload } from '../../lib/index.ts';
+import { deployed } from './resolve.ts';
+import { messages, newStack, synth, WEB } from './synth.ts';
 
 const GPU_TYPES = ['g5.xlarge', 'g5.2xlarge', 'g6.xlarge', 'g6.2xlarge'].map((name) => new ec2.InstanceType(name));
 

@@ -1,8 +1,7 @@
+import type { UpRecord } from '@synkti/client/up';
+import { checkTasks, readSubmission } from '@synkti/jobs/submit';
 import { expect, it } from 'vitest';
-import { readSubmission } from '../../tools/client/tasks/submit/submission.js';
-import { checkTasks } from '../../tools/client/tasks/submit/submit.js';
-import type { UpRecord } from '../../tools/client/up/stack.js';
-import { deploy, SMALL, session, useAccount, WITH_T4 } from './up-account.js';
+import { deploy, SMALL, session, useAccount, WITH_T4 } from './up-account.ts';
 
 useAccount();
 

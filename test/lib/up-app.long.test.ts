@@ -2,16 +2,21 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { packagePath } from '@synkti/client/terminal';
+import {
+  chooseTypes,
+  GPU_MODELS,
+  IDLE_USD_PER_MONTH,
+  maxPriceWithinLimits,
+  rootVolumeOf,
+} from '@synkti/client/test/internals';
+import { ALL_TYPES, MAX_NODES, readCost } from '@synkti/client/up';
+import { gpuModelsOf, hasGpus } from '@synkti/core/hardware/gpu-models';
+import { NODE_PACKAGES } from '@synkti/diagnostics/test/internals';
 import { Template } from 'aws-cdk-lib/assertions';
 import { afterAll, expect, it } from 'vitest';
-import { gpuModelsOf, hasGpus } from '../../core/hardware/gpu-models.js';
-import { packagePath } from '../../tools/client/own-files.js';
-import { IDLE_USD_PER_MONTH, maxPriceWithinLimits, readCost, rootVolumeOf } from '../../tools/client/up/cost.js';
-import { ALL_TYPES, chooseTypes, GPU_MODELS } from '../../tools/client/up/instance-types.js';
-import { MAX_NODES } from '../../tools/client/up/settings.js';
-import { NODE_PACKAGES } from '../../tools/client/verify/agent-start.js';
-import { complaints } from './synth.js';
-import { PLAIN, stackOfUp } from './up-app.js';
+import { complaints } from './synth.ts';
+import { PLAIN, stackOfUp } from './up-app.ts';
 
 const region = 'us-east-1';
 const zones = [...'abcdef'].map((letter) => region + letter);

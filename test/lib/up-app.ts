@@ -1,10 +1,10 @@
 /** Runs the app of `synkti up` in this process, with the construct's source. */
+
+import { appContext, appInput, type UpCluster } from '@synkti/cli/test/internals';
+import { DEFAULT_QUALIFIER, NO_TEAM_SETTINGS } from '@synkti/client/up';
 import type { Stack } from 'aws-cdk-lib';
-import { createUpStack } from '../../bin/up-app.js';
-import { appContext, appInput, type UpCluster } from '../../tools/cli/up/app.js';
-import { DEFAULT_QUALIFIER } from '../../tools/client/up/bootstrap.js';
-import { NO_TEAM_SETTINGS } from '../../tools/client/up/team-settings.js';
-import { newApp, quickly } from './synth.js';
+import { createUpStack } from '../../bin/up-app.ts';
+import { newApp, quickly } from './synth.ts';
 
 /** The fields of a record that `up` fills if the user sets none of the flags for teams. */
 export const PLAIN = {

@@ -6,21 +6,15 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CreateStackCommand } from '@aws-sdk/client-cloudformation';
 import { PutObjectCommand } from '@aws-sdk/client-s3';
+import { appOfCluster, down, ownPackage, type UpFlags, up } from '@synkti/cli/test/internals';
+import { openCluster, type Session } from '@synkti/client';
+import { findStack, outputsOf } from '@synkti/client/stacks';
+import { packagePath } from '@synkti/client/terminal';
+import { namedSettings, planUp, readClusterOrigin } from '@synkti/client/up';
+import { openKey } from '@synkti/core/tasks/queue/keys';
+import { specOf as taskOf } from '@synkti/jobs/test/tasks/fake-queue';
 import { App } from 'aws-cdk-lib';
 import { beforeEach, expect, it } from 'vitest';
-import { openKey } from '../../core/tasks/queue/keys.js';
-import { appOfCluster } from '../../tools/cli/init/from.js';
-import { ownPackage } from '../../tools/cli/init/own-package.js';
-import { down } from '../../tools/cli/up/down.js';
-import { type UpFlags, up } from '../../tools/cli/up/up.js';
-import type { Session } from '../../tools/client/account/session.js';
-import { openCluster } from '../../tools/client/cluster/open.js';
-import { packagePath } from '../../tools/client/own-files.js';
-import { findStack, outputsOf } from '../../tools/client/stacks/read.js';
-import { readClusterOrigin } from '../../tools/client/up/origin.js';
-import { planUp } from '../../tools/client/up/plan.js';
-import { namedSettings } from '../../tools/client/up/settings.js';
-import { specOf as taskOf } from '../tools/client/tasks/fake-queue.js';
 import {
   base,
   deploy,
@@ -33,8 +27,8 @@ import {
   subnetId,
   useAccount,
   WITH_T4,
-} from './up-account.js';
-import { stackOfUp } from './up-app.js';
+} from './up-account.ts';
+import { stackOfUp } from './up-app.ts';
 
 const release = (version = SMALL.release) => ({ ...ownPackage(), version });
 

@@ -5,8 +5,8 @@
 import { aws_certificatemanager as acm, aws_elasticloadbalancingv2 as elbv2 } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { expect, it } from 'vitest';
-import { LoadBalancing, SynktiCluster, Workload } from '../../lib/index.js';
-import { newStack } from './synth.js';
+import { LoadBalancing, SynktiCluster, Workload } from '../../lib/index.ts';
+import { newStack } from './synth.ts';
 
 interface Settings {
   readonly port?: number;

@@ -1,3 +1,7 @@
+import { planDrain } from '@synkti/core/drain/plan';
+import { readTypeRequirements } from '@synkti/core/sizes/allowed-types';
+import { parseSpec } from '@synkti/core/spec/parse';
+import type { ContainerWorkload, Spec } from '@synkti/core/spec/spec';
 import {
   aws_ec2 as ec2,
   aws_ecs as ecs,
@@ -8,15 +12,11 @@ import {
 } from 'aws-cdk-lib';
 import { Match, Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { planDrain } from '../../core/drain/plan.js';
-import { readTypeRequirements } from '../../core/sizes/allowed-types.js';
-import { parseSpec } from '../../core/spec/parse.js';
-import type { ContainerWorkload, Spec } from '../../core/spec/spec.js';
-import { ModelWeights, SynktiCluster, type SynktiClusterProps, type VllmOptions, Workload } from '../../lib/index.js';
-import { gpuMemoryMiB } from '../../lib/validation/gpu-memory.js';
-import { estimatedMemory, hubModelOf } from '../../lib/vllm.js';
-import { deployed } from './resolve.js';
-import { complaints, newStack, WEB } from './synth.js';
+import { ModelWeights, SynktiCluster, type SynktiClusterProps, type VllmOptions, Workload } from '../../lib/index.ts';
+import { gpuMemoryMiB } from '../../lib/validation/gpu-memory.ts';
+import { estimatedMemory, hubModelOf } from '../../lib/vllm.ts';
+import { deployed } from './resolve.ts';
+import { complaints, newStack, WEB } from './synth.ts';
 
 interface Deployed {
   readonly stack: Stack;

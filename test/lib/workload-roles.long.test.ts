@@ -1,3 +1,4 @@
+import { Iam } from '@synkti/emulator/test/internals';
 import {
   type App,
   aws_ecs as ecs,
@@ -8,9 +9,8 @@ import {
 } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { ModelWeights, SynktiCluster, Workload } from '../../lib/index.js';
-import { Iam } from '../../tools/emulator/iam/iam.js';
-import { messages, newApp, newStack, quickly } from './synth.js';
+import { ModelWeights, SynktiCluster, Workload } from '../../lib/index.ts';
+import { messages, newApp, newStack, quickly } from './synth.ts';
 
 const image = 'public.ecr.aws/nginx/nginx:1.29';
 const ecsRole = (stack: Stack): iam.Role =>

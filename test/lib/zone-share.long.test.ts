@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { type CapacityOptions, LoadBalancing, Scaling, Workload } from '../../lib/index.js';
-import { synth } from './synth.js';
-import { said } from './validation/said.js';
+import { type CapacityOptions, LoadBalancing, Scaling, Workload } from '../../lib/index.ts';
+import { synth } from './synth.ts';
+import { said } from './validation/said.ts';
 
 const about = (capacity: CapacityOptions, props: object = {}): string =>
   said(() => ({ capacity, ...props }))

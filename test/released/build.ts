@@ -1,14 +1,14 @@
 /**
  * Builds a release from the history of Git, once for all tests, with the libraries of this checkout.
- * `npx tsx test/released/build.ts [VERSION]` prints the folder. The default is the newest release.
+ * `node test/released/build.ts [VERSION]` prints the folder. The default is the newest release.
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { NEEDS_HISTORY, releaseOf, type Version } from '@synkti/testing/releases';
 import { buildSync } from 'esbuild';
-import { NEEDS_HISTORY, releaseOf, type Version } from './releases.js';
 
 const ROOT = join(import.meta.dirname, '../..');
 const MODULES = join(ROOT, 'node_modules');

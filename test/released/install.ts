@@ -1,7 +1,7 @@
 /** Gives the user of a journey a built package, with the CDK of this checkout. Other journeys test real installations. */
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { ROOT, type User } from '../integ/journeys/shell.js';
+import { ROOT, type User } from '../integ/journeys/shell.ts';
 
 const PEERS = ['aws-cdk-lib', 'constructs'];
 

@@ -5,12 +5,12 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { NEEDS_HISTORY, PREVIOUS } from '@synkti/testing/releases';
 import { afterAll, expect, it } from 'vitest';
-import * as current from '../../lib/index.js';
-import { newApp, quickly } from '../lib/synth.js';
-import { type Library, loadRelease, type Program } from './programs.js';
-import { NEEDS_HISTORY, PREVIOUS } from './releases.js';
-import { specsIn, unlistedChanges } from './specs.js';
+import * as current from '../../lib/index.ts';
+import { newApp, quickly } from '../lib/synth.ts';
+import { type Library, loadRelease, type Program } from './programs.ts';
+import { specsIn, unlistedChanges } from './specs.ts';
 
 const root = mkdtempSync(join(tmpdir(), 'synkti-programs-'));
 afterAll(() => rmSync(root, { recursive: true }));

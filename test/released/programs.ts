@@ -6,7 +6,7 @@ import { dirname, join, relative } from 'node:path';
 import type { App } from 'aws-cdk-lib';
 import { build } from 'esbuild';
 
-export type Library = typeof import('../../lib/index.js');
+export type Library = typeof import('../../lib/index.ts');
 /** Adds the stacks of a program to the app. */
 export type Program = (app: App, synkti: Library) => void;
 

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { fieldsOfProject } from './project-settings.js';
+import { fieldsOfProject } from './project-settings.ts';
 
 it.each(readdirSync(import.meta.dirname).filter((name) => /^project-\d/.test(name)))(
   'the settings of %s give the fields that its release has read',

@@ -1,10 +1,10 @@
 /**
  * Reads a project's synkti.toml as `synkti run` does. To add a release, write its keys into `project-VERSION/synkti.toml`.
  * Then copy this file into a checkout of the release, and store the output of this command as `fields.json` in that folder:
- * `npx tsx test/released/project-settings.ts FOLDER`
+ * `node test/released/project-settings.ts FOLDER`
  */
-import { applyDefaults } from '../../tools/client/run/defaults/apply.js';
-import { lineOfFlags } from '../../tools/client/tasks/submit/task-flags.js';
+import { applyDefaults } from '@synkti/jobs/run';
+import { lineOfFlags } from '@synkti/jobs/submit';
 
 /** Returns the fields that the project gives to its tasks, and the notes about its settings. */
 export function fieldsOfProject(folder: string): { readonly fields: object; readonly notes: readonly string[] } {

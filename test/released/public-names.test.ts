@@ -1,8 +1,8 @@
 /** A name that the previous release has may go, but the changelog must tell its users. */
 import { readFileSync } from 'node:fs';
+import { PREVIOUS } from '@synkti/testing/releases';
 import { expect, it } from 'vitest';
-import { publicNames } from './public-names.js';
-import { PREVIOUS } from './releases.js';
+import { publicNames } from './public-names.ts';
 
 const read = (lines: readonly string[]) =>
   new Map(lines.map((line) => line.split(': ')).map(([subject = '', names = '']) => [subject, names.split(' ')]));

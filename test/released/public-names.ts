@@ -1,22 +1,24 @@
 /**
  * The names that users write in programs, scripts, and dashboards. The text file in this folder has those of the previous
- * release. To make it, run this in a checkout of that release: `npx tsx test/released/public-names.ts > VERSION.txt`.
+ * release. To make it, run this in a checkout of that release: `node test/released/public-names.ts > VERSION.txt`.
  */
 
-import { EVENTS } from '../../core/fallback/cluster-events.js';
-import { METRICS } from '../../core/metrics.js';
-import { programFor } from '../../tools/cli/main.js';
-import { sources } from '../sources.js';
+import { programFor } from '@synkti/cli';
+import { EVENTS } from '@synkti/core/fallback/cluster-events';
+import { METRICS } from '@synkti/core/metrics';
+import { isTest, sources } from '../sources.ts';
 
 /** One line per subject: `status: --cluster --json`. */
 export async function publicNames(): Promise<string[]> {
   const entries = {
     synkti: 'index.ts',
-    'synkti/temporary': 'tools/temporary/index.ts',
-    'synkti/sim': 'tools/sim/index.ts',
+    'synkti/temporary': 'lib/temporary/index.ts',
+    'synkti/sim': 'packages/simulator/api/index.ts',
   };
-  const files = new Map(sources(['index.ts', 'agent', 'lib', 'tools']).map(({ path, text }) => [path, text]));
-  const inAgent = [...files].filter(([path]) => path.startsWith('agent/')).map(([, text]) => text);
+  const files = new Map(
+    sources(['index.ts', 'agent', 'lib', 'packages/simulator/api']).map(({ path, text }) => [path, text]),
+  );
+  const inAgent = [...files].filter(([path]) => path.startsWith('agent/') && !isTest(path)).map(([, text]) => text);
   return [
     ...Object.entries(entries).map(([name, path]) => line(name, exportsOf(path, files))),
     ...(await commandLines()),
@@ -41,7 +43,7 @@ function exportsOf(path: string, files: ReadonlyMap<string, string>): string[] {
   const text = files.get(path) ?? '';
   const lists = [...text.matchAll(/^export (?:type )?\{([^}]*)\}/gm)].flatMap(([, list = '']) => list.split(','));
   const own = /^export (?:declare |abstract )*(?:async )?(?:class|const|function|interface|type|enum) (\w+)/gm;
-  const others = [...text.matchAll(/^export \* from '(.+)\.js'/gm)].flatMap(([, from = '']) =>
+  const others = [...text.matchAll(/^export \* from '(.+)\.ts'/gm)].flatMap(([, from = '']) =>
     exportsOf(new URL(`${from}.ts`, `file:///${path}`).pathname.slice(1), files),
   );
   const listed = lists.map((one) => one.replace(/\btype\b/, '').trim()).filter((one) => one !== '');

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { usedExports, withInlineTexts } from '../../scripts/esbuild-plugins.js';
+import { usedExports, withInlineTexts } from '../../scripts/esbuild-plugins.ts';
 
 describe('bundles of the SDK', () => {
   it('have inlined texts and no other changes', () => {

@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { pictures } from '../../scripts/pictures/index.js';
-import { rows } from '../../scripts/pictures/timeline.js';
+import { pictures } from '../../scripts/pictures/index.ts';
+import { rows } from '../../scripts/pictures/timeline.ts';
 
 const read = (path: string): string => readFileSync(join(import.meta.dirname, '../../docs', path), 'utf8');
 
-it('docs/images has the current drawings (to update them, run npx tsx scripts/pictures.ts)', () => {
+it('docs/images has the current drawings (to update them, run node scripts/pictures.ts)', () => {
   for (const [name, svg] of Object.entries(pictures())) expect(read(`images/${name}`), name).toBe(svg);
 });
 

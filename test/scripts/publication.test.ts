@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { parse } from 'yaml';
-import { publicationProblems } from '../../scripts/publication.js';
+import { publicationProblems } from '../../scripts/publication.ts';
 
 const repository = 'https://github.com/acme/synkti';
 const manifest = (url: string, more = {}) => JSON.stringify({ repository: { url }, ...more });

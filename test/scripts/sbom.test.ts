@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { bundledVulnerabilities, isReport, type Sbom } from '../../scripts/sbom.js';
+import { bundledVulnerabilities, isReport, type Sbom } from '../../scripts/sbom.ts';
 
 const root = join(import.meta.dirname, '..', '..');
 const read = (path: string): string => readFileSync(join(root, path), 'utf8');

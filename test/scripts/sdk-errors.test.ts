@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { build } from 'esbuild';
 import { expect, it } from 'vitest';
-import { fewerErrorClasses, noCredentialChain, noSpareClasses, sdkSchemas } from '../../scripts/esbuild-plugins.js';
+import { fewerErrorClasses, noCredentialChain, noSpareClasses, sdkSchemas } from '../../scripts/esbuild-plugins.ts';
 
 it('keeps the classes of the bundled errors of the SDK', async () => {
   const contents = `import { ParameterNotFound, SSMServiceException } from '@aws-sdk/client-ssm';

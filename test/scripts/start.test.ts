@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { type StartReport, startSummary } from '../../scripts/start-summary.js';
+import { type StartReport, startSummary } from '../../scripts/start-summary.ts';
 
 const job = (key: string, nodes: string[], steps: [number, number][]) => ({
   key,

@@ -1,8 +1,8 @@
-/** If these tests fail, read the difference, and run `npx tsx scripts/tables.ts`. */
+/** If these tests fail, read the difference, and run `node scripts/tables.ts`. */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { metricsPage } from '../../scripts/tables/metrics.js';
-import { rolesPage } from '../../scripts/tables/roles.js';
+import { metricsPage } from '../../scripts/tables/metrics.ts';
+import { rolesPage } from '../../scripts/tables/roles.ts';
 
 const page = (name: string) => readFileSync(new URL(`../../docs/${name}.md`, import.meta.url), 'utf8');
 

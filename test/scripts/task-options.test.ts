@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
+import { ALL_OPTIONS } from '@synkti/jobs/submit';
 import { expect, it } from 'vitest';
-import { optionFiles } from '../../scripts/tables/option-files.js';
-import { ALL_OPTIONS } from '../../tools/client/tasks/submit/task-flags.js';
+import { optionFiles } from '../../scripts/tables/option-files.ts';
 
 /** The formatter breaks long types into lines, and ends the last member of a broken one with a semicolon. */
 const flat = (text: string) =>

@@ -3,11 +3,11 @@ import { execFile } from 'node:child_process';
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { hasCloudpickle } from '@synkti/testing/programs';
+import { isLater, RELEASES } from '@synkti/testing/releases';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { hasCloudpickle } from '../programs.js';
-import { isLater, RELEASES } from '../released/releases.js';
-import { openCluster, type StoredCluster } from './cluster.js';
-import { bytesOf, readRecording, treeOf, valuesIn } from './recording.js';
+import { openCluster, type StoredCluster } from './cluster.ts';
+import { bytesOf, readRecording, treeOf, valuesIn } from './recording.ts';
 
 /** These objects coordinate nodes, so running a task writes them again. All others hold what users have stored. */
 const COORDINATION = /^(slots\/|events\/|tasks\/(lease\/|blocked\/|index\/|submitted$|logs\/progress\/))/;

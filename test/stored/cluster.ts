@@ -2,18 +2,21 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
+import { main } from '@synkti/cli';
+import { LOCAL_BUCKET, LOCAL_CLUSTER, LOCAL_REGION, localFiles } from '@synkti/client/local';
+import { SUBMITTED } from '@synkti/core/tasks/queue/keys';
+import { createRunDir, createS3 } from '@synkti/emulator/parts';
+import { createEmptyPython } from '@synkti/local-cluster';
+import {
+  describedType,
+  freeGossipPort,
+  Nodes,
+  parametersOf,
+  removeTree,
+  startServices,
+} from '@synkti/local-cluster/test/internals';
 import { vi } from 'vitest';
-import { SUBMITTED } from '../../core/tasks/queue/keys.js';
-import { main } from '../../tools/cli/main.js';
-import { LOCAL_BUCKET, LOCAL_CLUSTER, LOCAL_REGION, localFiles } from '../../tools/client/local/place.js';
-import { createRunDir, createS3 } from '../../tools/emulator/parts.js';
-import { createEmptyPython } from '../../tools/local/empty-python.js';
-import { describedType } from '../../tools/local/instance.js';
-import { Nodes } from '../../tools/local/nodes.js';
-import { removeTree } from '../../tools/local/scratch.js';
-import { startServices } from '../../tools/local/services.js';
-import { freeGossipPort, parametersOf } from '../../tools/local/spec.js';
-import { bytesOf, type Recording } from './recording.js';
+import { bytesOf, type Recording } from './recording.ts';
 
 /** The node waits this long before it takes over the tasks of the recorded one. */
 const LEASE_MS = 6_000;

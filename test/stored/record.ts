@@ -1,7 +1,7 @@
 /**
  * Lets a release fill a bucket in its own rehearsal, and stores the bucket in this folder:
  *
- *     npx tsx test/stored/record.ts VERSION
+ *     node test/stored/record.ts VERSION
  *
  * It needs the history of Git, /usr/bin/python3, and a `python3` with cloudpickle. Never record a release again to make a
  * test pass, because users still have what it stored.
@@ -14,11 +14,11 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { inflateSync } from 'node:zlib';
 import { GetObjectCommand, ListObjectsV2Command, S3Client } from '@aws-sdk/client-s3';
 import { GetParametersByPathCommand, PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
-import { unzip } from '../../aws/zip.js';
-import { check, journey, ROOT, type User } from '../integ/journeys/shell.js';
-import { buildRelease } from '../released/build.js';
-import { isLater, releaseOf } from '../released/releases.js';
-import { bytesOf, encoded, type Recording, type StoredObject, treeOf, valuesIn, writeRecording } from './recording.js';
+import { unzip } from '@synkti/aws/zip';
+import { isLater, releaseOf } from '@synkti/testing/releases';
+import { check, journey, ROOT, type User } from '../integ/journeys/shell.ts';
+import { buildRelease } from '../released/build.ts';
+import { bytesOf, encoded, type Recording, type StoredObject, treeOf, valuesIn, writeRecording } from './recording.ts';
 
 const { version } = releaseOf(process.argv[2]);
 const since = (first: string): boolean => !isLater(first, version);

@@ -1,8 +1,8 @@
 /**
  * Measures how fast this node transfers files. The worker uses the rate to predict how long a save takes in a drain.
  */
-import { ASSUMED_BYTES_PER_SECOND } from '../../../core/tasks/worker/drain/drain.js';
-import { MIB, SECOND_MS } from '../../../core/units.js';
+import { ASSUMED_BYTES_PER_SECOND } from '@synkti/core/tasks/worker/drain/drain';
+import { MIB, SECOND_MS } from '@synkti/core/units';
 
 /** With fewer bytes than this, a sample mostly measures latency. */
 const MIN_SAMPLE_BYTES = 16 * MIB;

@@ -6,13 +6,13 @@
  * the download immediately.
  */
 import { rm } from 'node:fs/promises';
-import { classify } from '../../../aws/errors.js';
-import { inParallel } from '../../../aws/parallel.js';
-import { isTemporary, withRetries } from '../../../aws/retry.js';
-import { type ObjectName, rangesOf, type Transfer } from '../../../aws/transfer.js';
-import { MIB } from '../../../core/units.js';
-import { createTarget } from '../../transfer/files.js';
-import { createInProcessRunner } from '../../transfer/in-process.js';
+import { classify } from '@synkti/aws/errors';
+import { inParallel } from '@synkti/aws/parallel';
+import { isTemporary, withRetries } from '@synkti/aws/retry';
+import { type ObjectName, rangesOf, type Transfer } from '@synkti/aws/transfer';
+import { MIB } from '@synkti/core/units';
+import { createTarget } from '../../transfer/files.ts';
+import { createInProcessRunner } from '../../transfer/in-process.ts';
 import {
   contentMismatch,
   Damaged,
@@ -23,9 +23,9 @@ import {
   maxConcurrentPacks,
   policyForJobs,
   Watermark,
-} from '../../transfer/jobs.js';
-import type { BandwidthMeter } from './bandwidth.js';
-import { mapConcurrently, RequestLimiter } from './requests.js';
+} from '../../transfer/jobs.ts';
+import type { BandwidthMeter } from './bandwidth.ts';
+import { mapConcurrently, RequestLimiter } from './requests.ts';
 
 export { Damaged };
 

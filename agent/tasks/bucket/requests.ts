@@ -1,7 +1,7 @@
 /** Helpers that bound requests to the bucket: how many run at the same time, and how long each may take. */
 import { setMaxListeners } from 'node:events';
-import { inParallel } from '../../../aws/parallel.js';
-import { invariant } from '../../../core/invariant.js';
+import { inParallel } from '@synkti/aws/parallel';
+import { invariant } from '@synkti/core/invariant';
 
 /** The number of items, such as files or parts of a file, that {@link mapConcurrently} works on at the same time. */
 const MAX_CONCURRENT_ITEMS = 128;

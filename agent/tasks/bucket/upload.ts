@@ -2,12 +2,12 @@
  * Uploads checkpoint files and output files to the cluster's bucket. All uploads on a node share one limit on
  * concurrent requests. This file decides what to send and when to retry, and the jobs in agent/transfer move the bytes.
  */
-import { inParallel } from '../../../aws/parallel.js';
-import { withRetries } from '../../../aws/retry.js';
-import { partBytes, rangesOf, type Transfer } from '../../../aws/transfer.js';
-import { PACK_BYTES } from '../../../core/tasks/chunks/chunk.js';
-import { MIB, SECOND_MS } from '../../../core/units.js';
-import { createInProcessRunner } from '../../transfer/in-process.js';
+import { inParallel } from '@synkti/aws/parallel';
+import { withRetries } from '@synkti/aws/retry';
+import { partBytes, rangesOf, type Transfer } from '@synkti/aws/transfer';
+import { PACK_BYTES } from '@synkti/core/tasks/chunks/chunk';
+import { MIB, SECOND_MS } from '@synkti/core/units';
+import { createInProcessRunner } from '../../transfer/in-process.ts';
 import {
   type FileRef,
   type Job,
@@ -17,13 +17,13 @@ import {
   maxConcurrentPacks,
   policyForJobs,
   type SelectChunks,
-} from '../../transfer/jobs.js';
-import type { FileInfo } from '../files/file-info.js';
-import { isExecutable } from '../files/modes.js';
-import type { BandwidthMeter, RequestCost } from './bandwidth.js';
-import { mapConcurrently, RequestLimiter, withDeadline } from './requests.js';
+} from '../../transfer/jobs.ts';
+import type { FileInfo } from '../files/file-info.ts';
+import { isExecutable } from '../files/modes.ts';
+import type { BandwidthMeter, RequestCost } from './bandwidth.ts';
+import { mapConcurrently, RequestLimiter, withDeadline } from './requests.ts';
 
-export { FileChanged } from '../../transfer/jobs.js';
+export { FileChanged } from '../../transfer/jobs.ts';
 
 export interface SourceFile extends Pick<FileInfo, 'path' | 'mode' | 'bytes' | 'inode'>, Pick<FileRef, 'access'> {
   /** The modification time that the source must still have. It is null if only the agent can write the source. */

@@ -2,12 +2,12 @@
  * Remembers how a task has interfered with snapshots, and plans the next attempt from that: which files are copied at
  * one moment (moment.ts), and which of them is taken at the moment itself. A wrong plan only costs an attempt.
  */
-import { MIB, SECOND_MS } from '../../../core/units.js';
-import { type FileInfo, identityOf, NS_PER_MS } from '../files/file-info.js';
-import { type FolderScan, parentOf, quote } from '../files/scan.js';
-import { COMPANION_SUFFIXES } from './live-database.js';
-import type { MomentRequest } from './moment.js';
-import { type Interference, SMALL_FILE_BYTES } from './staging.js';
+import { MIB, SECOND_MS } from '@synkti/core/units';
+import { type FileInfo, identityOf, NS_PER_MS } from '../files/file-info.ts';
+import { type FolderScan, parentOf, quote } from '../files/scan.ts';
+import { COMPANION_SUFFIXES } from './live-database.ts';
+import type { MomentRequest } from './moment.ts';
+import { type Interference, SMALL_FILE_BYTES } from './staging.ts';
 
 /** A file or folder that has changed within this time will probably change again. */
 const RECENT_MS = 10 * SECOND_MS;

@@ -10,34 +10,34 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Transfer } from '../../../aws/transfer.js';
-import { failure, success } from '../../../core/result.js';
-import type { Overlay } from '../../../core/tasks/queue/checkpoints/checkpoint-details.js';
-import { slowSave, summarizeChanges } from '../../../core/tasks/queue/checkpoints/slow-save.js';
-import { type CheckpointRef, type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
-import { isSave, selectEarlier, without } from '../../../core/tasks/resume.js';
-import { brokenPaths } from '../../../core/tasks/unfinished-files.js';
-import type { Versions } from '../../../core/tasks/versions/versions.js';
-import type { WorkerEvent } from '../../../core/tasks/worker/port.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { serialQueue } from '../../base/serial-queue.js';
-import { withDeadline } from '../bucket/requests.js';
-import { FileChanged, type Uploader } from '../bucket/upload.js';
-import { hasSameMetadata, isUnchanged, NS_PER_MS, totalBytes } from '../files/file-info.js';
-import type { FolderScan } from '../files/scan.js';
-import { ChunkWriter, type SaveAttempt } from './chunk-writer.js';
-import { FileUploads, type UploadedFile } from './file-uploads.js';
-import { Housekeeping } from './housekeeping.js';
-import { type LateChangeOutputs, LateChangeReporter } from './late-change-reporter.js';
-import { ListTooLong, uploadManifests } from './manifests.js';
-import type { Marker } from './marker.js';
-import type { CheckpointOrigin } from './origin.js';
-import type { RestoredFile } from './restore.js';
-import { blocked, type CompletedSave, NEEDLESS, type SaveResult } from './save-result.js';
-import type { Snapshots } from './snapshot.js';
-import type { Snapshot } from './snapshot-types.js';
-import { SMALL_FILE_BYTES, type StagedFile, type Staging } from './staging.js';
-import { type SourceOptions, StateSource } from './state-source.js';
+import type { Transfer } from '@synkti/aws/transfer';
+import { failure, success } from '@synkti/core/result';
+import type { Overlay } from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
+import { slowSave, summarizeChanges } from '@synkti/core/tasks/queue/checkpoints/slow-save';
+import { type CheckpointRef, type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
+import { isSave, selectEarlier, without } from '@synkti/core/tasks/resume';
+import { brokenPaths } from '@synkti/core/tasks/unfinished-files';
+import type { Versions } from '@synkti/core/tasks/versions/versions';
+import type { WorkerEvent } from '@synkti/core/tasks/worker/port';
+import { messageOf } from '@synkti/core/text/error-message';
+import { serialQueue } from '../../base/serial-queue.ts';
+import { withDeadline } from '../bucket/requests.ts';
+import { FileChanged, type Uploader } from '../bucket/upload.ts';
+import { hasSameMetadata, isUnchanged, NS_PER_MS, totalBytes } from '../files/file-info.ts';
+import type { FolderScan } from '../files/scan.ts';
+import { ChunkWriter, type SaveAttempt } from './chunk-writer.ts';
+import { FileUploads, type UploadedFile } from './file-uploads.ts';
+import { Housekeeping } from './housekeeping.ts';
+import { type LateChangeOutputs, LateChangeReporter } from './late-change-reporter.ts';
+import { ListTooLong, uploadManifests } from './manifests.ts';
+import type { Marker } from './marker.ts';
+import type { CheckpointOrigin } from './origin.ts';
+import type { RestoredFile } from './restore.ts';
+import { blocked, type CompletedSave, NEEDLESS, type SaveResult } from './save-result.ts';
+import type { Snapshots } from './snapshot.ts';
+import type { Snapshot } from './snapshot-types.ts';
+import { SMALL_FILE_BYTES, type StagedFile, type Staging } from './staging.ts';
+import { type SourceOptions, StateSource } from './state-source.ts';
 import {
   checkpointDetails,
   initialStates,
@@ -45,8 +45,8 @@ import {
   NO_STATE,
   type StoredState,
   type StoredStates,
-} from './stored-state.js';
-import { UnfinishedFiles } from './unfinished.js';
+} from './stored-state.ts';
+import { UnfinishedFiles } from './unfinished.ts';
 
 export interface CheckpointsOptions extends SourceOptions, LateChangeOutputs {
   readonly task: Pick<TaskSpec, 'id' | 'run'>;

@@ -7,21 +7,21 @@
  * after another, because each starts at the last cut of the one before. Segments and batches run side by side.
  */
 import { randomBytes } from 'node:crypto';
-import { classify } from '../../../aws/errors.js';
-import { inParallel } from '../../../aws/parallel.js';
-import { rangesOf, type Transfer } from '../../../aws/transfer.js';
-import { SEGMENT_BYTES } from '../../../core/tasks/chunks/boundaries.js';
-import { type Chunk, type ChunkContent, inBatches, layOutPack, PACK_BYTES } from '../../../core/tasks/chunks/chunk.js';
-import { planCompaction } from '../../../core/tasks/chunks/compaction.js';
-import { PackLedger } from '../../../core/tasks/chunks/ledger.js';
-import { planReads } from '../../../core/tasks/chunks/reads.js';
-import { manifestObjects } from '../../../core/tasks/queue/checkpoints/checkpoint-states.js';
-import { type ChunkedFile, type ManifestFile, packsOf } from '../../../core/tasks/queue/checkpoints/manifest.js';
-import { checkpointPrefix, manifestKey } from '../../../core/tasks/queue/keys.js';
-import type { CheckpointRef, Run } from '../../../core/tasks/queue/task.js';
-import { Damaged, type FilePiece, type SelectChunks } from '../../transfer/jobs.js';
-import { FileChanged, type SourceFile, toFileRef, type Uploader } from '../bucket/upload.js';
-import { totalBytes } from '../files/file-info.js';
+import { classify } from '@synkti/aws/errors';
+import { inParallel } from '@synkti/aws/parallel';
+import { rangesOf, type Transfer } from '@synkti/aws/transfer';
+import { SEGMENT_BYTES } from '@synkti/core/tasks/chunks/boundaries';
+import { type Chunk, type ChunkContent, inBatches, layOutPack, PACK_BYTES } from '@synkti/core/tasks/chunks/chunk';
+import { planCompaction } from '@synkti/core/tasks/chunks/compaction';
+import { PackLedger } from '@synkti/core/tasks/chunks/ledger';
+import { planReads } from '@synkti/core/tasks/chunks/reads';
+import { manifestObjects } from '@synkti/core/tasks/queue/checkpoints/checkpoint-states';
+import { type ChunkedFile, type ManifestFile, packsOf } from '@synkti/core/tasks/queue/checkpoints/manifest';
+import { checkpointPrefix, manifestKey } from '@synkti/core/tasks/queue/keys';
+import type { CheckpointRef, Run } from '@synkti/core/tasks/queue/task';
+import { Damaged, type FilePiece, type SelectChunks } from '../../transfer/jobs.ts';
+import { FileChanged, type SourceFile, toFileRef, type Uploader } from '../bucket/upload.ts';
+import { totalBytes } from '../files/file-info.ts';
 
 export interface SaveAttempt {
   readonly seq: number;

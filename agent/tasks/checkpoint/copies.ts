@@ -9,9 +9,9 @@ import { constants, fstatSync, read, readSync } from 'node:fs';
 import { copyFile, open, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { MIB } from '../../../core/units.js';
-import { readDiskSpace } from '../files/disk-space.js';
-import { openRegularFile } from '../files/open-folder.js';
+import { MIB } from '@synkti/core/units';
+import { readDiskSpace } from '../files/disk-space.ts';
+import { openRegularFile } from '../files/open-folder.ts';
 
 const CHUNK_BYTES = 4 * MIB;
 /** A plain copy must leave as much disk space to the task as it takes. */

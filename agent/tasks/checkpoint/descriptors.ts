@@ -6,8 +6,8 @@
  * no task inherits one.
  */
 import { type BigIntStats, close, closeSync, fstatSync, readFileSync, readlinkSync, statSync } from 'node:fs';
-import { MIB } from '../../../core/units.js';
-import { openRegularFileSync } from '../files/open-folder.js';
+import { MIB } from '@synkti/core/units';
+import { openRegularFileSync } from '../files/open-folder.ts';
 
 /**
  * Each kind of file gets a descriptor only while all snapshots together use less than this share of the limit. A small file

@@ -1,11 +1,11 @@
 /** Remembers which local files the bucket already has, and passes the others to the writer. */
-import type { ManifestFile } from '../../../core/tasks/queue/checkpoints/manifest.js';
-import { FileChanged, type SourceFile } from '../bucket/upload.js';
-import { type FileInfo, isUnchanged } from '../files/file-info.js';
-import type { ChunkWriter, SaveAttempt } from './chunk-writer.js';
-import type { RestoredFile } from './restore.js';
-import type { Snapshot } from './snapshot-types.js';
-import { differsFromSample, type StagedFile, type Staging } from './staging.js';
+import type { ManifestFile } from '@synkti/core/tasks/queue/checkpoints/manifest';
+import { FileChanged, type SourceFile } from '../bucket/upload.ts';
+import { type FileInfo, isUnchanged } from '../files/file-info.ts';
+import type { ChunkWriter, SaveAttempt } from './chunk-writer.ts';
+import type { RestoredFile } from './restore.ts';
+import type { Snapshot } from './snapshot-types.ts';
+import { differsFromSample, type StagedFile, type Staging } from './staging.ts';
 
 /** A local file whose content is in the bucket. */
 export interface UploadedFile extends FileInfo {

@@ -5,10 +5,10 @@
  */
 import { createHash } from 'node:crypto';
 import { closeSync, readSync } from 'node:fs';
-import { type FileInfo, hasSameMetadata, identityOf } from '../files/file-info.js';
-import { openRegularFileSync } from '../files/open-folder.js';
-import type { FolderScan } from '../files/scan.js';
-import { type FolderPaths, TaskFolder } from '../files/task-folder.js';
+import { type FileInfo, hasSameMetadata, identityOf } from '../files/file-info.ts';
+import { openRegularFileSync } from '../files/open-folder.ts';
+import type { FolderScan } from '../files/scan.ts';
+import { type FolderPaths, TaskFolder } from '../files/task-folder.ts';
 
 interface Sample {
   readonly file: FileInfo;

@@ -3,10 +3,10 @@
  * is gone before the agent can react to the marker. So once a file has been replaced like this, the agent opens
  * each of its versions when it appears. late-changes.ts reports the events in their order.
  */
-import { type FileInfo, toFileInfo } from '../files/file-info.js';
-import { type FolderPaths, TaskFolder } from '../files/task-folder.js';
-import { Descriptor, hasSpareDescriptor } from './descriptors.js';
-import type { Marker } from './marker.js';
+import { type FileInfo, toFileInfo } from '../files/file-info.ts';
+import { type FolderPaths, TaskFolder } from '../files/task-folder.ts';
+import { Descriptor, hasSpareDescriptor } from './descriptors.ts';
+import type { Marker } from './marker.ts';
 
 export interface MarkedVersion extends FileInfo {
   readonly descriptor: Descriptor;

@@ -1,10 +1,10 @@
 /** Frees space in the bucket for one execution. No checkpoint depends on this work, so it has limits and may fail. */
-import type { Transfer } from '../../../aws/transfer.js';
-import type { ManifestFile } from '../../../core/tasks/queue/checkpoints/manifest.js';
-import type { CheckpointRef } from '../../../core/tasks/queue/task.js';
-import { MIB, SECOND_MS } from '../../../core/units.js';
-import { withDeadline } from '../bucket/requests.js';
-import type { ChunkWriter, SaveAttempt } from './chunk-writer.js';
+import type { Transfer } from '@synkti/aws/transfer';
+import type { ManifestFile } from '@synkti/core/tasks/queue/checkpoints/manifest';
+import type { CheckpointRef } from '@synkti/core/tasks/queue/task';
+import { MIB, SECOND_MS } from '@synkti/core/units';
+import { withDeadline } from '../bucket/requests.ts';
+import type { ChunkWriter, SaveAttempt } from './chunk-writer.ts';
 
 const REQUEST_TIMEOUT_MS = 10 * SECOND_MS;
 /** S3 deletes at most this many objects in one request. */

@@ -1,6 +1,6 @@
 /** Tells the user that a checkpoint includes changes which the task made after its marker. */
-import { isReplacement, type LateChange } from '../../../core/tasks/marked-state.js';
-import { quote } from '../files/scan.js';
+import { isReplacement, type LateChange } from '@synkti/core/tasks/marked-state';
+import { quote } from '../files/scan.ts';
 
 export interface LateChangeOutputs {
   /** Receives a line for the task's log, at most once. */

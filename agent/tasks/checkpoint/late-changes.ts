@@ -9,15 +9,15 @@
 import { type FSWatcher, readdirSync, watch } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { isDraft, isTemporaryFile, type LateChange } from '../../../core/tasks/marked-state.js';
-import { storedName, toRaw } from '../../../core/tasks/queue/files/file-names.js';
-import type { Baseline } from '../files/baseline.js';
-import { type FileInfo, NS_PER_MS } from '../files/file-info.js';
-import { childPath, type FolderScan, openTaskFolder, parentOf } from '../files/scan.js';
-import type { HeldVersions } from './held-versions.js';
-import { LoneDatabase } from './lone-database.js';
-import { hasEntry, MarkedEntries } from './marked-entries.js';
-import type { Marker } from './marker.js';
+import { isDraft, isTemporaryFile, type LateChange } from '@synkti/core/tasks/marked-state';
+import { storedName, toRaw } from '@synkti/core/tasks/queue/files/file-names';
+import type { Baseline } from '../files/baseline.ts';
+import { type FileInfo, NS_PER_MS } from '../files/file-info.ts';
+import { childPath, type FolderScan, openTaskFolder, parentOf } from '../files/scan.ts';
+import type { HeldVersions } from './held-versions.ts';
+import { LoneDatabase } from './lone-database.ts';
+import { hasEntry, MarkedEntries } from './marked-entries.ts';
+import type { Marker } from './marker.ts';
 
 interface WatchedPaths {
   readonly checkpointFolder: string;

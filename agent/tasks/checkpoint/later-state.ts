@@ -2,12 +2,12 @@
  * A marked state is judged by a scan (marked-state.ts in the core), but the files that the task is writing are copied a
  * little later. This checks that the verdict also holds for those copies. If not, the next attempt judges a new scan.
  */
-import { isDraft, isJournal, type LateChange, MAX_WRITE_DELAY_MS } from '../../../core/tasks/marked-state.js';
-import { type FileInfo, hasSameMetadata, NS_PER_MS } from '../files/file-info.js';
-import { type FolderScan, quote, withFiles } from '../files/scan.js';
-import type { GrowingFiles } from './growing-files.js';
-import type { Marker } from './marker.js';
-import { Interference } from './staging.js';
+import { isDraft, isJournal, type LateChange, MAX_WRITE_DELAY_MS } from '@synkti/core/tasks/marked-state';
+import { type FileInfo, hasSameMetadata, NS_PER_MS } from '../files/file-info.ts';
+import { type FolderScan, quote, withFiles } from '../files/scan.ts';
+import type { GrowingFiles } from './growing-files.ts';
+import type { Marker } from './marker.ts';
+import { Interference } from './staging.ts';
 
 interface JudgedState {
   readonly marker: Marker;

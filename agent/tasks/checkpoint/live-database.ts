@@ -9,11 +9,11 @@
  * So the database is copied first and the companion second, within one transaction or one run of the log. A random
  * number in the companion's header tells these apart. See https://www.sqlite.org/fileformat.html, sections 3 and 4.
  */
-import { MIB } from '../../../core/units.js';
-import type { FileInfo } from '../files/file-info.js';
-import type { FolderScan } from '../files/scan.js';
-import { readRange } from './copies.js';
-import type { LiveFile } from './live-file.js';
+import { MIB } from '@synkti/core/units';
+import type { FileInfo } from '../files/file-info.ts';
+import type { FolderScan } from '../files/scan.ts';
+import { readRange } from './copies.ts';
+import type { LiveFile } from './live-file.ts';
 
 /** Each database starts with these bytes. */
 export const SQLITE_HEADER = Buffer.from('SQLite format 3\0');

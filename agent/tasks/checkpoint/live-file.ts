@@ -8,11 +8,11 @@
 import { appendFileSync, chmodSync, fdatasync, lchownSync, lstatSync, rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { MIB } from '../../../core/units.js';
-import { type FileInfo, hasSameMetadata, toFileInfo } from '../files/file-info.js';
-import { copyPlainly, readRange, reflink, startsWithCopy } from './copies.js';
-import { Descriptor, hasSpareDescriptor } from './descriptors.js';
-import { CLOCK_TICK_MS, copiedSource, type StagedFile, wasJustChanged } from './staging.js';
+import { MIB } from '@synkti/core/units';
+import { type FileInfo, hasSameMetadata, toFileInfo } from '../files/file-info.ts';
+import { copyPlainly, readRange, reflink, startsWithCopy } from './copies.ts';
+import { Descriptor, hasSpareDescriptor } from './descriptors.ts';
+import { CLOCK_TICK_MS, copiedSource, type StagedFile, wasJustChanged } from './staging.ts';
 
 /** The most that one call reads from the end of a growing file, because it blocks the agent. */
 const MAX_CATCH_UP_BYTES = 8 * MIB;

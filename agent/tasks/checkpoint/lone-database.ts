@@ -2,12 +2,12 @@
  * Recognizes a task whose only changing state is one SQLite database. Such a folder is consistent at each moment, so the
  * agent need not give up on a marker that it has seen late (marked-state.ts in the core).
  */
-import { isTemporaryFile } from '../../../core/tasks/marked-state.js';
-import type { FileInfo } from '../files/file-info.js';
-import { openRegularFile } from '../files/open-folder.js';
-import type { FolderScan } from '../files/scan.js';
-import { type FolderPaths, TaskFolder } from '../files/task-folder.js';
-import { SQLITE_HEADER } from './live-database.js';
+import { isTemporaryFile } from '@synkti/core/tasks/marked-state';
+import type { FileInfo } from '../files/file-info.ts';
+import { openRegularFile } from '../files/open-folder.ts';
+import type { FolderScan } from '../files/scan.ts';
+import { type FolderPaths, TaskFolder } from '../files/task-folder.ts';
+import { SQLITE_HEADER } from './live-database.ts';
 
 export class LoneDatabase {
   readonly #paths: FolderPaths;

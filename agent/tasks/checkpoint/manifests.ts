@@ -1,14 +1,14 @@
 /** Uploads the objects that describe the states of a save. They come after the contents, so an incomplete checkpoint has none. */
-import { FORMAT } from '../../../core/formats.js';
-import { detailsKey, writeDetails } from '../../../core/tasks/queue/checkpoints/checkpoint-details.js';
-import { quietSeq, statesKey } from '../../../core/tasks/queue/checkpoints/checkpoint-states.js';
-import { writeManifest } from '../../../core/tasks/queue/checkpoints/manifest.js';
-import { manifestKey } from '../../../core/tasks/queue/keys.js';
-import { MAX_MANIFEST_TEXT } from '../../../core/tasks/queue/parse.js';
-import { type CheckpointRef, type Run, taskKey } from '../../../core/tasks/queue/task.js';
-import type { Uploader } from '../bucket/upload.js';
-import { totalBytes } from '../files/file-info.js';
-import type { StoredState, StoredStates } from './stored-state.js';
+import { FORMAT } from '@synkti/core/formats';
+import { detailsKey, writeDetails } from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
+import { quietSeq, statesKey } from '@synkti/core/tasks/queue/checkpoints/checkpoint-states';
+import { writeManifest } from '@synkti/core/tasks/queue/checkpoints/manifest';
+import { manifestKey } from '@synkti/core/tasks/queue/keys';
+import { MAX_MANIFEST_TEXT } from '@synkti/core/tasks/queue/parse';
+import { type CheckpointRef, type Run, taskKey } from '@synkti/core/tasks/queue/task';
+import type { Uploader } from '../bucket/upload.ts';
+import { totalBytes } from '../files/file-info.ts';
+import type { StoredState, StoredStates } from './stored-state.ts';
 
 interface ManifestTarget {
   readonly task: Run;

@@ -2,7 +2,7 @@
  * Knows which entries a checkpoint folder had at its last marker. A file that a task has replaced since then looks just
  * like one that it has created, but a snapshot may leave out only the second.
  */
-import type { FolderScan } from '../files/scan.js';
+import type { FolderScan } from '../files/scan.ts';
 
 /** The first scan that ends after an event may have begun before it. */
 const SCANS_UNTIL_COVERED = 2;

@@ -4,10 +4,10 @@
  */
 import { closeSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
-import { toRaw } from '../../../core/tasks/queue/files/file-names.js';
-import { isObject, jsonIn } from '../../../core/text/json.js';
-import { describeFileError, isGone, OpenFolder, openRegularFileSync } from '../files/open-folder.js';
-import { readRange } from './copies.js';
+import { toRaw } from '@synkti/core/tasks/queue/files/file-names';
+import { isObject, jsonIn } from '@synkti/core/text/json';
+import { describeFileError, isGone, OpenFolder, openRegularFileSync } from '../files/open-folder.ts';
+import { readRange } from './copies.ts';
 
 export interface Marker {
   /** Consists of the file's inode and change time, so it changes whenever the task replaces the marker. */

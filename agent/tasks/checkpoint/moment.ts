@@ -15,14 +15,14 @@
 import { readdirSync } from 'node:fs';
 import { posix } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { MAX_FILES } from '../../../core/tasks/queue/checkpoints/manifest.js';
-import { plainName } from '../../../core/tasks/queue/files/file-names.js';
-import { MIB } from '../../../core/units.js';
-import { type FileInfo, identityOf, isUnchanged, NS_PER_MS } from '../files/file-info.js';
-import { isNoRegularFile, type OpenFolder } from '../files/open-folder.js';
-import { childPath, type FolderScan, parentOf } from '../files/scan.js';
-import { COMPANION_SUFFIXES, copyDatabase, isDatabase, isInUse } from './live-database.js';
-import { LiveFile } from './live-file.js';
+import { MAX_FILES } from '@synkti/core/tasks/queue/checkpoints/manifest';
+import { plainName } from '@synkti/core/tasks/queue/files/file-names';
+import { MIB } from '@synkti/core/units';
+import { type FileInfo, identityOf, isUnchanged, NS_PER_MS } from '../files/file-info.ts';
+import { isNoRegularFile, type OpenFolder } from '../files/open-folder.ts';
+import { childPath, type FolderScan, parentOf } from '../files/scan.ts';
+import { COMPANION_SUFFIXES, copyDatabase, isDatabase, isInUse } from './live-database.ts';
+import { LiveFile } from './live-file.ts';
 import {
   CLOCK_TICK_MS,
   Interference,
@@ -30,7 +30,7 @@ import {
   type StagedFile,
   type Staging,
   wasJustChanged,
-} from './staging.js';
+} from './staging.ts';
 
 /**
  * How the task has mapped a file into memory. With `exposed`, a flush makes writes through the mapping show in the

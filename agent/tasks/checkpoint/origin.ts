@@ -1,14 +1,14 @@
 /** Reads the checkpoint that an execution starts from: its manifest, and whether the task confirmed its state. */
-import { isConfirmed } from '../../../core/stored/tasks/manifests.js';
+import { isConfirmed } from '@synkti/core/stored/tasks/manifests';
 import {
   isQuietState,
   MAX_STATES_TEXT,
   parseStates,
   statesKey,
-} from '../../../core/tasks/queue/checkpoints/checkpoint-states.js';
-import type { CheckpointRef } from '../../../core/tasks/queue/task.js';
-import { Damaged, type Downloader } from '../bucket/download.js';
-import { type DetailedManifest, readManifest } from './restore.js';
+} from '@synkti/core/tasks/queue/checkpoints/checkpoint-states';
+import type { CheckpointRef } from '@synkti/core/tasks/queue/task';
+import { Damaged, type Downloader } from '../bucket/download.ts';
+import { type DetailedManifest, readManifest } from './restore.ts';
 
 export interface StoredCheckpoint {
   readonly checkpoint: CheckpointRef;

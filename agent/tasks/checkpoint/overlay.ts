@@ -6,10 +6,10 @@
 import { chmodSync, lstatSync, readdirSync, renameSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
-import type { Downloader } from '../bucket/download.js';
-import { joinRaw, setTime } from '../files/open-folder.js';
-import { type DetailedManifest, restoreFiles } from './restore.js';
+import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
+import type { Downloader } from '../bucket/download.ts';
+import { joinRaw, setTime } from '../files/open-folder.ts';
+import { type DetailedManifest, restoreFiles } from './restore.ts';
 
 interface OverlayTarget {
   readonly workFolder: string;

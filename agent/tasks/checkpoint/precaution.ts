@@ -1,7 +1,7 @@
 /** Replaces descriptors of a snapshot with copies, because the task may write into the files before they are uploaded. */
-import { MIB } from '../../../core/units.js';
-import { type FileInfo, hasSameMetadata, identityOf } from '../files/file-info.js';
-import { SMALL_FILE_BYTES, type StagedFile, type Staging } from './staging.js';
+import { MIB } from '@synkti/core/units';
+import { type FileInfo, hasSameMetadata, identityOf } from '../files/file-info.ts';
+import { SMALL_FILE_BYTES, type StagedFile, type Staging } from './staging.ts';
 
 interface PrecautionOptions {
   /** The files of the last snapshot, by path. */

@@ -5,12 +5,12 @@
  * a burst and then computes for much longer, so a state that stayed unchanged for a while is probably complete. If the
  * program is stopped in the middle of a write, it can resume from that state.
  */
-import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
-import { readDiskSpace } from '../files/disk-space.js';
-import { NS_PER_MS } from '../files/file-info.js';
-import type { FolderScan } from '../files/scan.js';
-import type { Snapshots } from './snapshot.js';
-import type { Snapshot } from './snapshot-types.js';
+import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { readDiskSpace } from '../files/disk-space.ts';
+import { NS_PER_MS } from '../files/file-info.ts';
+import type { FolderScan } from '../files/scan.ts';
+import type { Snapshots } from './snapshot.ts';
+import type { Snapshot } from './snapshot-types.ts';
 
 /** A folder is quiet once nothing in it has changed for this long. */
 export const QUIET_MS = 2 * SECOND_MS;

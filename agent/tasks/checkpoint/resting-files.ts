@@ -1,10 +1,10 @@
 /** Stages the resting files of a snapshot, which are those that the task is not writing. */
-import { type FileInfo, isUnchanged } from '../files/file-info.js';
-import { FolderCursor, type OpenFolder } from '../files/open-folder.js';
-import type { FolderScan } from '../files/scan.js';
-import { flush } from './copies.js';
-import type { MarkedVersion } from './held-versions.js';
-import { Interference, type StagedFile, type Staging } from './staging.js';
+import { type FileInfo, isUnchanged } from '../files/file-info.ts';
+import { FolderCursor, type OpenFolder } from '../files/open-folder.ts';
+import type { FolderScan } from '../files/scan.ts';
+import { flush } from './copies.ts';
+import type { MarkedVersion } from './held-versions.ts';
+import { Interference, type StagedFile, type Staging } from './staging.ts';
 
 interface StageRequest {
   readonly root: OpenFolder;

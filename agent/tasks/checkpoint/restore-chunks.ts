@@ -1,10 +1,10 @@
 /** Downloads the files of a checkpoint in chunks. It requests each pack once, for all files that have chunks in it. */
 
-import { type Chunk, inBatches, MAX_PACK_BYTES } from '../../../core/tasks/chunks/chunk.js';
-import { planReads } from '../../../core/tasks/chunks/reads.js';
-import { createTarget } from '../../transfer/files.js';
-import type { ChunkTarget } from '../../transfer/jobs.js';
-import type { Downloader } from '../bucket/download.js';
+import { type Chunk, inBatches, MAX_PACK_BYTES } from '@synkti/core/tasks/chunks/chunk';
+import { planReads } from '@synkti/core/tasks/chunks/reads';
+import { createTarget } from '../../transfer/files.ts';
+import type { ChunkTarget } from '../../transfer/jobs.ts';
+import type { Downloader } from '../bucket/download.ts';
 
 export interface ChunkedDownload {
   readonly chunks: readonly Chunk[];

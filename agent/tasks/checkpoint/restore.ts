@@ -3,24 +3,24 @@ import { chmodSync, linkSync, mkdirSync, renameSync, symlinkSync } from 'node:fs
 import { mkdir, rename, rm } from 'node:fs/promises';
 import { dirname, posix } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { sumOf } from '../../../core/sum.js';
+import { sumOf } from '@synkti/core/sum';
 import {
   type CheckpointDetails,
   detailsKey,
   NO_DETAILS,
   parseDetails,
-} from '../../../core/tasks/queue/checkpoints/checkpoint-details.js';
-import { contentIdOf, type Manifest, type ManifestFile } from '../../../core/tasks/queue/checkpoints/manifest.js';
-import { toRaw } from '../../../core/tasks/queue/files/file-names.js';
-import { MAX_MANIFEST_TEXT, parseManifest } from '../../../core/tasks/queue/parse.js';
-import { type CheckpointRef, parseTaskKey } from '../../../core/tasks/queue/task.js';
-import { BLOCK_BYTES } from '../../transfer/files.js';
-import { Damaged, type Downloader } from '../bucket/download.js';
-import { mapConcurrently } from '../bucket/requests.js';
-import type { FileInfo } from '../files/file-info.js';
-import { joinRaw, setTime } from '../files/open-folder.js';
-import { childPath, type ScanOptions, scanFolder } from '../files/scan.js';
-import { restoreChunks } from './restore-chunks.js';
+} from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
+import { contentIdOf, type Manifest, type ManifestFile } from '@synkti/core/tasks/queue/checkpoints/manifest';
+import { toRaw } from '@synkti/core/tasks/queue/files/file-names';
+import { MAX_MANIFEST_TEXT, parseManifest } from '@synkti/core/tasks/queue/parse';
+import { type CheckpointRef, parseTaskKey } from '@synkti/core/tasks/queue/task';
+import { BLOCK_BYTES } from '../../transfer/files.ts';
+import { Damaged, type Downloader } from '../bucket/download.ts';
+import { mapConcurrently } from '../bucket/requests.ts';
+import type { FileInfo } from '../files/file-info.ts';
+import { joinRaw, setTime } from '../files/open-folder.ts';
+import { childPath, type ScanOptions, scanFolder } from '../files/scan.ts';
+import { restoreChunks } from './restore-chunks.ts';
 
 export interface RestoredFile {
   readonly entry: ManifestFile;

@@ -12,9 +12,9 @@
  */
 import { closeSync, type FSWatcher, lstatSync, openSync, watch, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { NO_SAVES, patienceMs, withSnapshot } from '../../../core/tasks/save-budget.js';
-import { SECOND_MS } from '../../../core/units.js';
-import { type Marker, readTaskFile } from './marker.js';
+import { NO_SAVES, patienceMs, withSnapshot } from '@synkti/core/tasks/save-budget';
+import { SECOND_MS } from '@synkti/core/units';
+import { type Marker, readTaskFile } from './marker.ts';
 
 /** Takes a snapshot, and keeps it if `isAwaited` is still true afterwards. */
 export type TakeSnapshot = (request: Marker, isAwaited: () => boolean) => Promise<void>;

@@ -1,8 +1,8 @@
 /** How the save of a checkpoint can end. */
 
-import { failure, type Result } from '../../../core/result.js';
-import type { SaveProblem } from '../../../core/tasks/queue/checkpoints/slow-save.js';
-import type { SavedCheckpoint } from '../../../core/tasks/worker/port.js';
+import { failure, type Result } from '@synkti/core/result';
+import type { SaveProblem } from '@synkti/core/tasks/queue/checkpoints/slow-save';
+import type { SavedCheckpoint } from '@synkti/core/tasks/worker/port';
 
 export interface CompletedSave extends Pick<SaveProblem, 'isRestless'> {
   readonly checkpoint: SavedCheckpoint;

@@ -1,5 +1,5 @@
 /** What an execution and its monitor need from checkpoint.ts, or from suspend/images.ts for a task with `suspend`. */
-import type { Checkpoints } from './checkpoint.js';
+import type { Checkpoints } from './checkpoint.ts';
 
 export interface Saver
   extends Pick<Checkpoints, 'usesMarkers' | 'prune' | 'measure' | 'close'>,

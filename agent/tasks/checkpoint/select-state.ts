@@ -1,5 +1,5 @@
 /** Decides which state of a scanned folder a snapshot contains: the marked one, a later one, or none. */
-import { failure, type Result, success } from '../../../core/result.js';
+import { failure, type Result, success } from '@synkti/core/result';
 import {
   isCreation,
   isDraft,
@@ -7,17 +7,17 @@ import {
   judgeState,
   type LateChange,
   type MarkerHistory,
-} from '../../../core/tasks/marked-state.js';
-import type { SaveProblem } from '../../../core/tasks/queue/checkpoints/slow-save.js';
-import type { Baseline } from '../files/baseline.js';
-import type { FileInfo } from '../files/file-info.js';
-import { editScan, type FolderScan, type ScanError } from '../files/scan.js';
-import { GrowingFiles } from './growing-files.js';
-import { HeldVersions } from './held-versions.js';
-import { LateChanges } from './late-changes.js';
-import { describeOvertaking } from './later-state.js';
-import { type Marker, readMarker } from './marker.js';
-import { Interference } from './staging.js';
+} from '@synkti/core/tasks/marked-state';
+import type { SaveProblem } from '@synkti/core/tasks/queue/checkpoints/slow-save';
+import type { Baseline } from '../files/baseline.ts';
+import type { FileInfo } from '../files/file-info.ts';
+import { editScan, type FolderScan, type ScanError } from '../files/scan.ts';
+import { GrowingFiles } from './growing-files.ts';
+import { HeldVersions } from './held-versions.ts';
+import { LateChanges } from './late-changes.ts';
+import { describeOvertaking } from './later-state.ts';
+import { type Marker, readMarker } from './marker.ts';
+import { Interference } from './staging.ts';
 
 export interface SnapshotError extends ScanError, Pick<SaveProblem, 'isRestless'> {
   /** The marker whose state the folder no longer holds, if that is the problem. */

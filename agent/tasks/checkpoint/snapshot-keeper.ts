@@ -7,14 +7,14 @@
  */
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { invariant } from '../../../core/invariant.js';
-import { failure, success } from '../../../core/result.js';
-import type { MarkerHistory } from '../../../core/tasks/marked-state.js';
-import { type FileInfo, NS_PER_MS } from '../files/file-info.js';
-import { type Marker, readMarker } from './marker.js';
-import type { SnapshotError } from './select-state.js';
-import type { Snapshots } from './snapshot.js';
-import type { Snapshot, SnapshotResult } from './snapshot-types.js';
+import { invariant } from '@synkti/core/invariant';
+import { failure, success } from '@synkti/core/result';
+import type { MarkerHistory } from '@synkti/core/tasks/marked-state';
+import { type FileInfo, NS_PER_MS } from '../files/file-info.ts';
+import { type Marker, readMarker } from './marker.ts';
+import type { SnapshotError } from './select-state.ts';
+import type { Snapshots } from './snapshot.ts';
+import type { Snapshot, SnapshotResult } from './snapshot-types.ts';
 
 /** While the folder is inconsistent, a save tries for this long before it reports the problem. */
 const MAX_WAIT_MS = 2_000;

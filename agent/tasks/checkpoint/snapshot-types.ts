@@ -1,14 +1,14 @@
 /** What snapshot.ts needs for a snapshot, and what it returns. */
 
-import type { Result } from '../../../core/result.js';
-import type { LateChange, MarkerHistory } from '../../../core/tasks/marked-state.js';
-import type { OpenMode } from '../../../core/tasks/unfinished-files.js';
-import type { Baseline } from '../files/baseline.js';
-import type { FileInfo } from '../files/file-info.js';
-import type { FolderScan, ScanOptions } from '../files/scan.js';
-import type { Marker } from './marker.js';
-import type { SnapshotError } from './select-state.js';
-import type { StagedFile, Staging } from './staging.js';
+import type { Result } from '@synkti/core/result';
+import type { LateChange, MarkerHistory } from '@synkti/core/tasks/marked-state';
+import type { OpenMode } from '@synkti/core/tasks/unfinished-files';
+import type { Baseline } from '../files/baseline.ts';
+import type { FileInfo } from '../files/file-info.ts';
+import type { FolderScan, ScanOptions } from '../files/scan.ts';
+import type { Marker } from './marker.ts';
+import type { SnapshotError } from './select-state.ts';
+import type { StagedFile, Staging } from './staging.ts';
 
 export interface Snapshot {
   readonly scan: FolderScan;

@@ -1,6 +1,6 @@
 /** Collects the contents of small files in one file of the agent. To create a file for each would take several times as long. */
 import { appendFileSync, lstatSync, readSync, writeFileSync } from 'node:fs';
-import { MIB } from '../../../core/units.js';
+import { MIB } from '@synkti/core/units';
 
 /** The largest file that counts as tiny. Copying such a file costs less than opening it a second time. */
 export const TINY_FILE_BYTES = 16_384;

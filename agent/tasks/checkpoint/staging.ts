@@ -16,16 +16,16 @@ import { linkSync, lstatSync, mkdirSync, statfsSync, writeFileSync } from 'node:
 import { rm } from 'node:fs/promises';
 import { join, relative } from 'node:path';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { toRaw } from '../../../core/tasks/queue/files/file-names.js';
-import { MIB } from '../../../core/units.js';
-import type { SourceFile } from '../bucket/upload.js';
-import { type FileInfo, hasSameMetadata, matchesStats, NS_PER_MS, toFileInfo } from '../files/file-info.js';
-import { describeFileError, isGone, isNoRegularFile } from '../files/open-folder.js';
-import { childPath } from '../files/scan.js';
-import { type FolderPaths, TaskFolder } from '../files/task-folder.js';
-import { copyPlainly, readRange, reflink, startsWithCopy } from './copies.js';
-import { CAN_SHARE_DESCRIPTORS, Descriptor, hasSpareDescriptor } from './descriptors.js';
-import { fitsIntoSpool, Spool, TINY_FILE_BYTES } from './spool.js';
+import { toRaw } from '@synkti/core/tasks/queue/files/file-names';
+import { MIB } from '@synkti/core/units';
+import type { SourceFile } from '../bucket/upload.ts';
+import { type FileInfo, hasSameMetadata, matchesStats, NS_PER_MS, toFileInfo } from '../files/file-info.ts';
+import { describeFileError, isGone, isNoRegularFile } from '../files/open-folder.ts';
+import { childPath } from '../files/scan.ts';
+import { type FolderPaths, TaskFolder } from '../files/task-folder.ts';
+import { copyPlainly, readRange, reflink, startsWithCopy } from './copies.ts';
+import { CAN_SHARE_DESCRIPTORS, Descriptor, hasSpareDescriptor } from './descriptors.ts';
+import { fitsIntoSpool, Spool, TINY_FILE_BYTES } from './spool.ts';
 
 interface HeldSource {
   readonly kind: 'held';

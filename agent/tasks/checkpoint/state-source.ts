@@ -6,16 +6,16 @@
  * its checkpoint folder, because a program that knows nothing of checkpoints would trip over its own files.
  */
 import { join } from 'node:path';
-import type { FileInfo } from '../files/file-info.js';
-import { NS_PER_MS } from '../files/file-info.js';
-import type { FolderScan } from '../files/scan.js';
-import type { Writers } from '../program/pause.js';
-import type { Marker } from './marker.js';
-import { QuietStates } from './quiet.js';
-import type { SaveRequests } from './save-requests.js';
-import { Snapshots } from './snapshot.js';
-import { SnapshotKeeper } from './snapshot-keeper.js';
-import type { SnapshotOptions, SnapshotPaths } from './snapshot-types.js';
+import type { FileInfo } from '../files/file-info.ts';
+import { NS_PER_MS } from '../files/file-info.ts';
+import type { FolderScan } from '../files/scan.ts';
+import type { Writers } from '../program/pause.ts';
+import type { Marker } from './marker.ts';
+import { QuietStates } from './quiet.ts';
+import type { SaveRequests } from './save-requests.ts';
+import { Snapshots } from './snapshot.ts';
+import { SnapshotKeeper } from './snapshot-keeper.ts';
+import type { SnapshotOptions, SnapshotPaths } from './snapshot-types.ts';
 
 export interface SourceOptions extends SnapshotOptions {
   /** The task's processes. Without them, the agent cannot see which files are mapped. */

@@ -4,12 +4,12 @@ import {
   MAX_OPEN_FILES,
   NO_DETAILS,
   type Overlay,
-} from '../../../core/tasks/queue/checkpoints/checkpoint-details.js';
-import { isQuietState } from '../../../core/tasks/queue/checkpoints/checkpoint-states.js';
-import { contentIdOf, type Manifest } from '../../../core/tasks/queue/checkpoints/manifest.js';
-import { BLOCK_BYTES } from '../../transfer/files.js';
-import type { CheckpointOrigin, StoredCheckpoint } from './origin.js';
-import type { Snapshot } from './snapshot-types.js';
+} from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
+import { isQuietState } from '@synkti/core/tasks/queue/checkpoints/checkpoint-states';
+import { contentIdOf, type Manifest } from '@synkti/core/tasks/queue/checkpoints/manifest';
+import { BLOCK_BYTES } from '../../transfer/files.ts';
+import type { CheckpointOrigin, StoredCheckpoint } from './origin.ts';
+import type { Snapshot } from './snapshot-types.ts';
 
 export interface StoredState extends Pick<Manifest, 'files' | 'emptyFolders' | 'links'> {
   readonly details: CheckpointDetails;

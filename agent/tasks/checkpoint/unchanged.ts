@@ -1,10 +1,10 @@
 /** Verifies that a checkpoint folder is still as a scan saw it, apart from what moment.ts has copied. */
 import { type BigIntStats, lstatSync, readdirSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { matchesStats } from '../files/file-info.js';
-import { FolderCursor, type OpenFolder } from '../files/open-folder.js';
-import type { FolderScan } from '../files/scan.js';
-import { BATCH_SIZE, Interference } from './staging.js';
+import { matchesStats } from '../files/file-info.ts';
+import { FolderCursor, type OpenFolder } from '../files/open-folder.ts';
+import type { FolderScan } from '../files/scan.ts';
+import { BATCH_SIZE, Interference } from './staging.ts';
 
 interface Exceptions {
   /** The stored paths of the files that may have changed. */

@@ -1,10 +1,10 @@
 /** Follows the files that were half written in the restored checkpoint, until the task writes, renames, or deletes them. */
-import { MAX_OPEN_FILES, type UnfinishedFile } from '../../../core/tasks/queue/checkpoints/checkpoint-details.js';
-import { mayBeBroken } from '../../../core/tasks/unfinished-files.js';
-import { type FileInfo, NS_PER_MS } from '../files/file-info.js';
-import { type FolderScan, parentOf } from '../files/scan.js';
-import type { RestoredFile } from './restore.js';
-import type { Snapshot } from './snapshot-types.js';
+import { MAX_OPEN_FILES, type UnfinishedFile } from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
+import { mayBeBroken } from '@synkti/core/tasks/unfinished-files';
+import { type FileInfo, NS_PER_MS } from '../files/file-info.ts';
+import { type FolderScan, parentOf } from '../files/scan.ts';
+import type { RestoredFile } from './restore.ts';
+import type { Snapshot } from './snapshot-types.ts';
 
 export class UnfinishedFiles {
   readonly #restored: readonly (UnfinishedFile & { readonly info: FileInfo })[];

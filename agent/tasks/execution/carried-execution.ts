@@ -3,21 +3,21 @@
  * copies the source's files, and the worker gets a copy of its record.
  */
 
-import type { Copy } from '../../../aws/copy-object.js';
-import { type CopiedLease, copiedLease } from '../../../core/tasks/continuation/carried.js';
-import { carriedText, type Source } from '../../../core/tasks/queue/continuation/continuation.js';
-import type { Continuation } from '../../../core/tasks/queue/continuation/continuation-format.js';
-import { countDeletedCredentials } from '../../../core/tasks/queue/files/credential-files.js';
-import { keptKey, keptPrefix, LOGS, liveLogKey, notesKey, outputPrefix } from '../../../core/tasks/queue/keys.js';
-import { parseNotes } from '../../../core/tasks/queue/reports/notes.js';
-import { type Lease, type Run, taskKey } from '../../../core/tasks/queue/task.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { MIB } from '../../../core/units.js';
-import { Damaged, Unavailable } from '../bucket/download.js';
-import { blocked, type SaveResult } from '../checkpoint/save-result.js';
-import { copyAll, sourceCopyError } from '../inputs/source.js';
-import { Notes } from '../output/notes.js';
-import type { ExecutionOptions } from './execution-options.js';
+import type { Copy } from '@synkti/aws/copy-object';
+import { type CopiedLease, copiedLease } from '@synkti/core/tasks/continuation/carried';
+import { carriedText, type Source } from '@synkti/core/tasks/queue/continuation/continuation';
+import type { Continuation } from '@synkti/core/tasks/queue/continuation/continuation-format';
+import { countDeletedCredentials } from '@synkti/core/tasks/queue/files/credential-files';
+import { keptKey, keptPrefix, LOGS, liveLogKey, notesKey, outputPrefix } from '@synkti/core/tasks/queue/keys';
+import { parseNotes } from '@synkti/core/tasks/queue/reports/notes';
+import { type Lease, type Run, taskKey } from '@synkti/core/tasks/queue/task';
+import { messageOf } from '@synkti/core/text/error-message';
+import { MIB } from '@synkti/core/units';
+import { Damaged, Unavailable } from '../bucket/download.ts';
+import { blocked, type SaveResult } from '../checkpoint/save-result.ts';
+import { copyAll, sourceCopyError } from '../inputs/source.ts';
+import { Notes } from '../output/notes.ts';
+import type { ExecutionOptions } from './execution-options.ts';
 
 /** Returns the prefix of the keys of an execution's log, and of all objects that are stored beside it. */
 const logPrefix = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.`;

@@ -1,8 +1,8 @@
 /** Gives a resumed task the data in S3 that its checkpoint was made with: see core/tasks/queue/data/data-versions.ts. */
 
 import { createHash } from 'node:crypto';
-import { changedInputsText } from '../../../core/tasks/queue/checkpoints/ways-on.js';
-import { sourceOf } from '../../../core/tasks/queue/continuation/continuation.js';
+import { changedInputsText } from '@synkti/core/tasks/queue/checkpoints/ways-on';
+import { sourceOf } from '@synkti/core/tasks/queue/continuation/continuation';
 import {
   changedDataText,
   compareData,
@@ -13,12 +13,12 @@ import {
   MAX_VERSIONS_TEXT,
   parseDataVersions,
   writeDataVersions,
-} from '../../../core/tasks/queue/data/data-versions.js';
-import { manifestKey } from '../../../core/tasks/queue/keys.js';
-import { resumePoint } from '../../../core/tasks/queue/leases.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { type DataListing, listingDigest } from '../inputs/data.js';
-import type { ExecutionContext } from './execution-options.js';
+} from '@synkti/core/tasks/queue/data/data-versions';
+import { manifestKey } from '@synkti/core/tasks/queue/keys';
+import { resumePoint } from '@synkti/core/tasks/queue/leases';
+import { messageOf } from '@synkti/core/text/error-message';
+import { type DataListing, listingDigest } from '../inputs/data.ts';
+import type { ExecutionContext } from './execution-options.ts';
 
 /** The task would resume with other inputs than its checkpoint was made with. A retry would find the same ones. */
 export class InputsChanged extends Error {}

@@ -3,14 +3,14 @@ import { constants, lstatSync } from 'node:fs';
 import { copyFile, mkdir, readdir, rm, rmdir, symlink } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { readOnlyFiles, SHARED_COPY_BYTES, SINGLE_COPY_BYTES } from '../../../core/tasks/queue/data/writable-data.js';
-import { several } from '../../../core/text/format.js';
-import { mapConcurrently } from '../bucket/requests.js';
-import { readDiskSpace } from '../files/disk-space.js';
-import type { FileTimes } from '../files/provided-times.js';
-import { type CachedFile, copyCachedFile, listCachedTree } from '../inputs/cached-tree.js';
-import { rejectLinks, type TaskFolders } from './execution-folders.js';
-import type { ExecutionContext } from './execution-options.js';
+import { readOnlyFiles, SHARED_COPY_BYTES, SINGLE_COPY_BYTES } from '@synkti/core/tasks/queue/data/writable-data';
+import { several } from '@synkti/core/text/format';
+import { mapConcurrently } from '../bucket/requests.ts';
+import { readDiskSpace } from '../files/disk-space.ts';
+import type { FileTimes } from '../files/provided-times.ts';
+import { type CachedFile, copyCachedFile, listCachedTree } from '../inputs/cached-tree.ts';
+import { rejectLinks, type TaskFolders } from './execution-folders.ts';
+import type { ExecutionContext } from './execution-options.ts';
 
 /** The share of the free disk that the copies may take. The rest is left for what the task writes. */
 const MAX_FREE_DISK_SHARE = 0.1;

@@ -1,18 +1,18 @@
 /** Connects the checkpoints of an execution to its program, its folders, and its logs, and fails a task that they cannot protect. */
 
 import { readdir } from 'node:fs/promises';
-import { brokenFilesText, changedInputsText, overLimitText } from '../../../core/tasks/queue/checkpoints/ways-on.js';
-import { hasAutomaticCheckpoints } from '../../../core/tasks/queue/files/task-folders.js';
-import { taskKey } from '../../../core/tasks/queue/task.js';
-import type { Versions } from '../../../core/tasks/versions/versions.js';
-import { Checkpoints } from '../checkpoint/checkpoint.js';
-import { readMarker } from '../checkpoint/marker.js';
-import { SaveRequests } from '../checkpoint/save-requests.js';
-import type { Program, ProgramExit } from '../program/program.js';
-import type { ExecutionVersions } from '../versions/execution-versions.js';
-import type { ExecutionFolders, TaskFolders } from './execution-folders.js';
-import type { ExecutionContext } from './execution-options.js';
-import type { InitialState } from './work-folder.js';
+import { brokenFilesText, changedInputsText, overLimitText } from '@synkti/core/tasks/queue/checkpoints/ways-on';
+import { hasAutomaticCheckpoints } from '@synkti/core/tasks/queue/files/task-folders';
+import { taskKey } from '@synkti/core/tasks/queue/task';
+import type { Versions } from '@synkti/core/tasks/versions/versions';
+import { Checkpoints } from '../checkpoint/checkpoint.ts';
+import { readMarker } from '../checkpoint/marker.ts';
+import { SaveRequests } from '../checkpoint/save-requests.ts';
+import type { Program, ProgramExit } from '../program/program.ts';
+import type { ExecutionVersions } from '../versions/execution-versions.ts';
+import type { ExecutionFolders, TaskFolders } from './execution-folders.ts';
+import type { ExecutionContext } from './execution-options.ts';
+import type { InitialState } from './work-folder.ts';
 
 interface StartedExecution {
   readonly visibleFolders: TaskFolders;

@@ -17,14 +17,14 @@
 import { chmodSync, existsSync, readdirSync, statSync } from 'node:fs';
 import { lstat, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { homeOf } from '../../../core/tasks/queue/continuation/continuation.js';
-import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/files/task-folders.js';
-import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
-import type { DockerEngine } from '../../drivers/docker-engine.js';
-import { workloadPidFile } from '../../drivers/process-group.js';
-import { removeAsRoot } from '../program/container.js';
-import { runningDir } from '../program/stable-paths.js';
-import { asUser, cleanUpUser, removalCommand, runCommand, type TaskUsers } from '../program/task-users.js';
+import { homeOf } from '@synkti/core/tasks/queue/continuation/continuation';
+import { checkpointPathOf, outputPathOf } from '@synkti/core/tasks/queue/files/task-folders';
+import { type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
+import type { DockerEngine } from '../../drivers/docker-engine.ts';
+import { workloadPidFile } from '../../drivers/process-group.ts';
+import { removeAsRoot } from '../program/container.ts';
+import { runningDir } from '../program/stable-paths.ts';
+import { asUser, cleanUpUser, removalCommand, runCommand, type TaskUsers } from '../program/task-users.ts';
 
 export interface ExecutionFolders {
   readonly root: string;

@@ -1,45 +1,45 @@
 /** Fetches what the program of one execution needs from outside: its variables, credentials, data, working folder, and image. */
 
 import { dirname, join } from 'node:path';
-import { success } from '../../../core/result.js';
-import { secretsOfTask } from '../../../core/tasks/cluster-secrets.js';
-import { localDataOf } from '../../../core/tasks/queue/data/data-urls.js';
-import type { DataVersion } from '../../../core/tasks/queue/data/data-versions.js';
-import { setupLogKey } from '../../../core/tasks/queue/keys.js';
-import { liveLogDelayMs, setupLogDelayMs } from '../../../core/tasks/queue/reports/live-log.js';
-import { MAX_CHANGED_FILE } from '../../../core/tasks/queue/reports/tail-facts.js';
-import { type TaskSpec, taskKey, type Workdir } from '../../../core/tasks/queue/task.js';
-import { withConsistentRegion } from '../../base/region.js';
-import { readSecrets } from '../../base/secrets.js';
-import { together } from '../../base/together.js';
-import { type Access, NO_ACCESS, type WorkloadAccess } from '../../roles/access.js';
-import { totalBytes } from '../files/file-info.js';
-import { quote } from '../files/scan.js';
-import { compileInBackground } from '../inputs/bytecode.js';
-import { fillWithData, listData } from '../inputs/data.js';
-import { cacheName, type Fill, listVariants, markIncomplete } from '../inputs/folder-cache.js';
-import { readsOutputs, writeInputsFile } from '../inputs/inputs-file.js';
-import { fillWithLocalData, localDataBytes } from '../inputs/local-data.js';
-import type { OutputFolder } from '../inputs/producers.js';
+import { success } from '@synkti/core/result';
+import { secretsOfTask } from '@synkti/core/tasks/cluster-secrets';
+import { localDataOf } from '@synkti/core/tasks/queue/data/data-urls';
+import type { DataVersion } from '@synkti/core/tasks/queue/data/data-versions';
+import { setupLogKey } from '@synkti/core/tasks/queue/keys';
+import { liveLogDelayMs, setupLogDelayMs } from '@synkti/core/tasks/queue/reports/live-log';
+import { MAX_CHANGED_FILE } from '@synkti/core/tasks/queue/reports/tail-facts';
+import { type TaskSpec, taskKey, type Workdir } from '@synkti/core/tasks/queue/task';
+import { withConsistentRegion } from '../../base/region.ts';
+import { readSecrets } from '../../base/secrets.ts';
+import { together } from '../../base/together.ts';
+import { type Access, NO_ACCESS, type WorkloadAccess } from '../../roles/access.ts';
+import { totalBytes } from '../files/file-info.ts';
+import { quote } from '../files/scan.ts';
+import { compileInBackground } from '../inputs/bytecode.ts';
+import { fillWithData, listData } from '../inputs/data.ts';
+import { cacheName, type Fill, listVariants, markIncomplete } from '../inputs/folder-cache.ts';
+import { readsOutputs, writeInputsFile } from '../inputs/inputs-file.ts';
+import { fillWithLocalData, localDataBytes } from '../inputs/local-data.ts';
+import type { OutputFolder } from '../inputs/producers.ts';
 import {
   type CachedContents,
   type PreparedWorkdir,
   prepareWorkdir,
   SETUP_LOG,
   type SetupFill,
-} from '../inputs/workdir.js';
-import { LiveLog } from '../output/live-log.js';
-import { watchSetup } from '../program/activity.js';
-import type { ProgramExit } from '../program/program.js';
-import { ExecutionVersions } from '../versions/execution-versions.js';
-import type { SetupFolders } from '../versions/pinned-setup.js';
-import { asAtCheckpoint, describeData, noteDataChanges } from './data-changes.js';
-import { stampData } from './data-links.js';
-import type { TaskFolders } from './execution-folders.js';
-import type { ExecutionContext } from './execution-options.js';
-import { refuseOversizedData } from './full-disk.js';
-import { PendingContainer } from './pending-container.js';
-import { StartTimer } from './start-timer.js';
+} from '../inputs/workdir.ts';
+import { LiveLog } from '../output/live-log.ts';
+import { watchSetup } from '../program/activity.ts';
+import type { ProgramExit } from '../program/program.ts';
+import { ExecutionVersions } from '../versions/execution-versions.ts';
+import type { SetupFolders } from '../versions/pinned-setup.ts';
+import { asAtCheckpoint, describeData, noteDataChanges } from './data-changes.ts';
+import { stampData } from './data-links.ts';
+import type { TaskFolders } from './execution-folders.ts';
+import type { ExecutionContext } from './execution-options.ts';
+import { refuseOversizedData } from './full-disk.ts';
+import { PendingContainer } from './pending-container.ts';
+import { StartTimer } from './start-timer.ts';
 
 export type Environment = Readonly<Record<string, string>>;
 

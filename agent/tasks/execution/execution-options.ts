@@ -1,25 +1,25 @@
 /** Everything that an execution receives from its host. */
 
-import type { Transfer } from '../../../aws/transfer.js';
-import type { TasksWorkload } from '../../../core/spec/spec.js';
-import type { NodeBoot } from '../../../core/tasks/queue/reports/start-times.js';
-import type { CheckpointRef, TaskSpec } from '../../../core/tasks/queue/task.js';
-import type { TaskRules } from '../../../core/tasks/rules.js';
-import type { WorkerEvent } from '../../../core/tasks/worker/port.js';
-import type { Log } from '../../base/log.js';
-import type { ReadSecret } from '../../base/secrets.js';
-import type { DockerEngine } from '../../drivers/docker-engine.js';
-import type { RehearsalFolders } from '../../machine/config.js';
-import type { WorkloadAccess } from '../../roles/access.js';
-import type { Downloader } from '../bucket/download.js';
-import type { Uploader } from '../bucket/upload.js';
-import type { FolderCache } from '../inputs/folder-cache.js';
-import type { TaskImages } from '../inputs/images.js';
-import type { FindOutputs } from '../inputs/producers.js';
-import type { FindRecord } from '../inputs/source.js';
-import type { InspectedExecution } from '../inspection/subject.js';
-import type { TaskUsers } from '../program/task-users.js';
-import type { Suspension } from '../suspend/self-test.js';
+import type { Transfer } from '@synkti/aws/transfer';
+import type { TasksWorkload } from '@synkti/core/spec/spec';
+import type { NodeBoot } from '@synkti/core/tasks/queue/reports/start-times';
+import type { CheckpointRef, TaskSpec } from '@synkti/core/tasks/queue/task';
+import type { TaskRules } from '@synkti/core/tasks/rules';
+import type { WorkerEvent } from '@synkti/core/tasks/worker/port';
+import type { Log } from '../../base/log.ts';
+import type { ReadSecret } from '../../base/secrets.ts';
+import type { DockerEngine } from '../../drivers/docker-engine.ts';
+import type { RehearsalFolders } from '../../machine/config.ts';
+import type { WorkloadAccess } from '../../roles/access.ts';
+import type { Downloader } from '../bucket/download.ts';
+import type { Uploader } from '../bucket/upload.ts';
+import type { FolderCache } from '../inputs/folder-cache.ts';
+import type { TaskImages } from '../inputs/images.ts';
+import type { FindOutputs } from '../inputs/producers.ts';
+import type { FindRecord } from '../inputs/source.ts';
+import type { InspectedExecution } from '../inspection/subject.ts';
+import type { TaskUsers } from '../program/task-users.ts';
+import type { Suspension } from '../suspend/self-test.ts';
 
 /** The settings and services that all tasks on a node share. */
 export interface TaskNode {

@@ -2,32 +2,32 @@
 
 import { mkdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { deviceVariables } from '../../../core/sizes/gpus.js';
-import { withValues } from '../../../core/tasks/queue/arrays/placeholders.js';
-import { keepsOtherFiles } from '../../../core/tasks/queue/files/kept-files.js';
-import { commandOf, START, STDOUT } from '../../../core/tasks/queue/files/run-layout.js';
+import { deviceVariables } from '@synkti/core/sizes/gpus';
+import { withValues } from '@synkti/core/tasks/queue/arrays/placeholders';
+import { keepsOtherFiles } from '@synkti/core/tasks/queue/files/kept-files';
+import { commandOf, START, STDOUT } from '@synkti/core/tasks/queue/files/run-layout';
 import {
   checkpointPathOf,
   hasAutomaticCheckpoints,
   isProjectTask,
   outputPathOf,
-} from '../../../core/tasks/queue/files/task-folders.js';
-import { hasStdoutFile } from '../../../core/tasks/queue/reports/streams.js';
-import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
-import { shellScriptOf } from '../../../core/tasks/resume-command.js';
-import { threadVariables } from '../../../core/tasks/threads.js';
-import type { Access } from '../../roles/access.js';
-import { readsOutputs } from '../inputs/inputs-file.js';
-import { type ContainerOptions, startContainer } from '../program/container.js';
-import { processEnvironment, type StartResult, startProcess } from '../program/program.js';
-import type { CommandWrapper } from '../program/stable-paths.js';
-import type { ExecutionVersions } from '../versions/execution-versions.js';
-import { resolveHubCache } from '../versions/models.js';
-import { type ExecutionFolders, makeWorldWritable, type TaskFolders } from './execution-folders.js';
-import type { ExecutionContext } from './execution-options.js';
-import type { ProgramStreams } from './execution-streams.js';
-import { provideHome, taskHomePath } from './outside-files.js';
-import type { PendingContainer } from './pending-container.js';
+} from '@synkti/core/tasks/queue/files/task-folders';
+import { hasStdoutFile } from '@synkti/core/tasks/queue/reports/streams';
+import { type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
+import { shellScriptOf } from '@synkti/core/tasks/resume-command';
+import { threadVariables } from '@synkti/core/tasks/threads';
+import type { Access } from '../../roles/access.ts';
+import { readsOutputs } from '../inputs/inputs-file.ts';
+import { type ContainerOptions, startContainer } from '../program/container.ts';
+import { processEnvironment, type StartResult, startProcess } from '../program/program.ts';
+import type { CommandWrapper } from '../program/stable-paths.ts';
+import type { ExecutionVersions } from '../versions/execution-versions.ts';
+import { resolveHubCache } from '../versions/models.ts';
+import { type ExecutionFolders, makeWorldWritable, type TaskFolders } from './execution-folders.ts';
+import type { ExecutionContext } from './execution-options.ts';
+import type { ProgramStreams } from './execution-streams.ts';
+import { provideHome, taskHomePath } from './outside-files.ts';
+import type { PendingContainer } from './pending-container.ts';
 
 type ContainerWork = Extract<TaskSpec['work'], { readonly kind: 'container' }>;
 

@@ -5,21 +5,21 @@
  */
 import { appendFileSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
-import { ExactJson } from '../../../aws/tasks/exact-json.js';
-import { STDIN, STDOUT } from '../../../core/tasks/queue/files/run-layout.js';
-import { streamsKey } from '../../../core/tasks/queue/keys.js';
-import { metadataOf } from '../../../core/tasks/queue/metadata.js';
-import { MAX_RESULT_BYTES } from '../../../core/tasks/queue/reports/result-file.js';
-import { asErrors, hasMarks, hasStdoutFile, stdoutOf } from '../../../core/tasks/queue/reports/streams.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { type LogFile, openTaskLogFile, readEnd } from '../../drivers/log-file.js';
-import { openRegularFile } from '../files/open-folder.js';
-import { markResume, StdoutFile } from '../output/stdout-file.js';
-import { finalizeLog, saveWholeLog } from '../output/whole-log.js';
-import type { ContainerOptions } from '../program/container.js';
-import type { OnOutput } from '../program/streams.js';
-import { type ExecutionFolders, rejectLinks } from './execution-folders.js';
-import type { ExecutionContext } from './execution-options.js';
+import { ExactJson } from '@synkti/aws/tasks/exact-json';
+import { STDIN, STDOUT } from '@synkti/core/tasks/queue/files/run-layout';
+import { streamsKey } from '@synkti/core/tasks/queue/keys';
+import { metadataOf } from '@synkti/core/tasks/queue/metadata';
+import { MAX_RESULT_BYTES } from '@synkti/core/tasks/queue/reports/result-file';
+import { asErrors, hasMarks, hasStdoutFile, stdoutOf } from '@synkti/core/tasks/queue/reports/streams';
+import { messageOf } from '@synkti/core/text/error-message';
+import { type LogFile, openTaskLogFile, readEnd } from '../../drivers/log-file.ts';
+import { openRegularFile } from '../files/open-folder.ts';
+import { markResume, StdoutFile } from '../output/stdout-file.ts';
+import { finalizeLog, saveWholeLog } from '../output/whole-log.ts';
+import type { ContainerOptions } from '../program/container.ts';
+import type { OnOutput } from '../program/streams.ts';
+import { type ExecutionFolders, rejectLinks } from './execution-folders.ts';
+import type { ExecutionContext } from './execution-options.ts';
 
 export type ProgramStreams = Pick<ContainerOptions, 'input' | 'output'>;
 

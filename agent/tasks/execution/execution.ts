@@ -10,27 +10,27 @@
  */
 
 import { join } from 'node:path';
-import { homeOf, sourceOf } from '../../../core/tasks/queue/continuation/continuation.js';
-import { type CheckpointRef, taskKey } from '../../../core/tasks/queue/task.js';
-import { violatedRule } from '../../../core/tasks/rules.js';
-import type { WorkerEvent } from '../../../core/tasks/worker/port.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { SecretMask } from '../../../core/text/secret-mask.js';
-import type { WallMs } from '../../../core/time.js';
-import { readQuotableTail } from '../../drivers/log-file.js';
-import { Unavailable } from '../bucket/download.js';
-import { blocked, NEEDLESS, type SaveResult } from '../checkpoint/save-result.js';
-import type { Saver } from '../checkpoint/saver.js';
-import { readDiskSpace } from '../files/disk-space.js';
-import { appendSetupOutput } from '../inputs/workdir.js';
-import { SharedModels } from '../models/shared-models.js';
-import { Notes } from '../output/notes.js';
-import { outputEvent } from '../output/output-event.js';
-import type { Program, ProgramExit } from '../program/program.js';
-import { type CommandWrapper, createMountWrapper, occupy, runningDir, vacate } from '../program/stable-paths.js';
-import { VISIBLE_HOME } from '../suspend/sandbox.js';
-import { PinsUnavailable } from '../versions/pin-store.js';
-import { ExecutionCheckpoints } from './execution-checkpoints.js';
+import { homeOf, sourceOf } from '@synkti/core/tasks/queue/continuation/continuation';
+import { type CheckpointRef, taskKey } from '@synkti/core/tasks/queue/task';
+import { violatedRule } from '@synkti/core/tasks/rules';
+import type { WorkerEvent } from '@synkti/core/tasks/worker/port';
+import { messageOf } from '@synkti/core/text/error-message';
+import { SecretMask } from '@synkti/core/text/secret-mask';
+import type { WallMs } from '@synkti/core/time';
+import { readQuotableTail } from '../../drivers/log-file.ts';
+import { Unavailable } from '../bucket/download.ts';
+import { blocked, NEEDLESS, type SaveResult } from '../checkpoint/save-result.ts';
+import type { Saver } from '../checkpoint/saver.ts';
+import { readDiskSpace } from '../files/disk-space.ts';
+import { appendSetupOutput } from '../inputs/workdir.ts';
+import { SharedModels } from '../models/shared-models.ts';
+import { Notes } from '../output/notes.ts';
+import { outputEvent } from '../output/output-event.ts';
+import type { Program, ProgramExit } from '../program/program.ts';
+import { type CommandWrapper, createMountWrapper, occupy, runningDir, vacate } from '../program/stable-paths.ts';
+import { VISIBLE_HOME } from '../suspend/sandbox.ts';
+import { PinsUnavailable } from '../versions/pin-store.ts';
+import { ExecutionCheckpoints } from './execution-checkpoints.ts';
 import {
   createFolders,
   createOutputFolder,
@@ -40,26 +40,26 @@ import {
   removeFolders,
   type TaskFolders,
   withTaskFolders,
-} from './execution-folders.js';
-import { ExecutionInputs } from './execution-inputs.js';
-import type { ExecutionContext, ExecutionOptions } from './execution-options.js';
+} from './execution-folders.ts';
+import { ExecutionInputs } from './execution-inputs.ts';
+import type { ExecutionContext, ExecutionOptions } from './execution-options.ts';
 import {
   buildEnvironment,
   containerFolders,
   privateHubCache,
   startProgram,
   withArguments,
-} from './execution-program.js';
-import { ExecutionStreams } from './execution-streams.js';
-import { failedStart, withDiskProblem } from './full-disk.js';
-import { withMask } from './masked-options.js';
-import { Monitor } from './monitor.js';
-import { notifyProgram } from './notify-hook.js';
-import { StartFailed } from './pending-container.js';
-import { describeOrigin } from './restore-state.js';
-import { type ExitWithResult, withResultFile } from './result-file.js';
-import { startSuspendable } from './suspendable.js';
-import { type KeepRequest, WorkFolder } from './work-folder.js';
+} from './execution-program.ts';
+import { ExecutionStreams } from './execution-streams.ts';
+import { failedStart, withDiskProblem } from './full-disk.ts';
+import { withMask } from './masked-options.ts';
+import { Monitor } from './monitor.ts';
+import { notifyProgram } from './notify-hook.ts';
+import { StartFailed } from './pending-container.ts';
+import { describeOrigin } from './restore-state.ts';
+import { type ExitWithResult, withResultFile } from './result-file.ts';
+import { startSuspendable } from './suspendable.ts';
+import { type KeepRequest, WorkFolder } from './work-folder.ts';
 
 type TaskStarted = Extract<WorkerEvent, { readonly type: 'task-started' }>;
 

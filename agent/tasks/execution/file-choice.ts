@@ -1,12 +1,12 @@
 /** Chooses which files of an execution are its output, and which are kept: see core/tasks/queue/files/kept-files.ts. */
 
-import { isAtOrBelow, toRaw } from '../../../core/tasks/queue/files/file-names.js';
-import { keepsOtherFiles } from '../../../core/tasks/queue/files/kept-files.js';
-import { checkpointPathOf, isProjectTask, outputPathOf } from '../../../core/tasks/queue/files/task-folders.js';
-import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import type { KeepReason } from '../../../core/tasks/worker/port.js';
-import { isHidden, type Skips } from '../files/scan.js';
-import { skipsVirtualEnvironments } from '../output/environments.js';
+import { isAtOrBelow, toRaw } from '@synkti/core/tasks/queue/files/file-names';
+import { keepsOtherFiles } from '@synkti/core/tasks/queue/files/kept-files';
+import { checkpointPathOf, isProjectTask, outputPathOf } from '@synkti/core/tasks/queue/files/task-folders';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import type { KeepReason } from '@synkti/core/tasks/worker/port';
+import { isHidden, type Skips } from '../files/scan.ts';
+import { skipsVirtualEnvironments } from '../output/environments.ts';
 
 const ALL: Skips = () => true;
 

@@ -1,18 +1,18 @@
 /** Explains a task's failure on a disk that is too small for it or has filled up, and decides who is to blame. */
 
 import { execFile } from 'node:child_process';
-import { messageOf } from '../../../core/text/error-message.js';
-import { showBytes } from '../../../core/text/format.js';
-import { MIB, MINUTE_MS } from '../../../core/units.js';
-import { readTail } from '../../drivers/log-file.js';
-import { isDiskFullError, readDiskSpace } from '../files/disk-space.js';
-import { DownloadFailed, SetupFailed } from '../inputs/workdir.js';
-import { type Program, type ProgramExit, TEMPORARY_FOLDER } from '../program/program.js';
-import { runningDir } from '../program/stable-paths.js';
-import { InputsChanged } from './data-changes.js';
-import { type ExecutionFolders, executionsDir } from './execution-folders.js';
-import type { ExecutionContext } from './execution-options.js';
-import { StartFailed } from './pending-container.js';
+import { messageOf } from '@synkti/core/text/error-message';
+import { showBytes } from '@synkti/core/text/format';
+import { MIB, MINUTE_MS } from '@synkti/core/units';
+import { readTail } from '../../drivers/log-file.ts';
+import { isDiskFullError, readDiskSpace } from '../files/disk-space.ts';
+import { DownloadFailed, SetupFailed } from '../inputs/workdir.ts';
+import { type Program, type ProgramExit, TEMPORARY_FOLDER } from '../program/program.ts';
+import { runningDir } from '../program/stable-paths.ts';
+import { InputsChanged } from './data-changes.ts';
+import { type ExecutionFolders, executionsDir } from './execution-folders.ts';
+import type { ExecutionContext } from './execution-options.ts';
+import { StartFailed } from './pending-container.ts';
 
 interface DiskUse extends Pick<ExecutionContext, 'stateDir' | 'spec' | 'note'> {
   readonly folders: Pick<ExecutionFolders, 'root' | 'home' | 'logPath'>;

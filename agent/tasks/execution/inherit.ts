@@ -8,12 +8,12 @@ import { createHash } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { lstat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
-import { consistsOf } from '../../../aws/chunk-digests.js';
-import type { Copy } from '../../../aws/copy-object.js';
-import { listWorkdir } from '../../../aws/tasks/workdir-listing.js';
-import { FORMAT } from '../../../core/formats.js';
-import type { Pack } from '../../../core/tasks/chunks/chunk.js';
-import { onlyLinks, placeData } from '../../../core/tasks/continuation/data.js';
+import { consistsOf } from '@synkti/aws/chunk-digests';
+import type { Copy } from '@synkti/aws/copy-object';
+import { listWorkdir } from '@synkti/aws/tasks/workdir-listing';
+import { FORMAT } from '@synkti/core/formats';
+import type { Pack } from '@synkti/core/tasks/chunks/chunk';
+import { onlyLinks, placeData } from '@synkti/core/tasks/continuation/data';
 import {
   type Edit,
   editsBelow,
@@ -23,41 +23,41 @@ import {
   rebaseOverlay,
   type SavedState,
   withoutEdited,
-} from '../../../core/tasks/continuation/edits.js';
-import { detailsKey, writeDetails } from '../../../core/tasks/queue/checkpoints/checkpoint-details.js';
-import { isQuietState, quietSeq, statesKey } from '../../../core/tasks/queue/checkpoints/checkpoint-states.js';
+} from '@synkti/core/tasks/continuation/edits';
+import { detailsKey, writeDetails } from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
+import { isQuietState, quietSeq, statesKey } from '@synkti/core/tasks/queue/checkpoints/checkpoint-states';
 import {
   chunksOf,
   type Manifest,
   type ManifestFile,
   packsOf,
   writeManifest,
-} from '../../../core/tasks/queue/checkpoints/manifest.js';
-import type { Source } from '../../../core/tasks/queue/continuation/continuation.js';
-import { localDataOf } from '../../../core/tasks/queue/data/data-urls.js';
-import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
+} from '@synkti/core/tasks/queue/checkpoints/manifest';
+import type { Source } from '@synkti/core/tasks/queue/continuation/continuation';
+import { localDataOf } from '@synkti/core/tasks/queue/data/data-urls';
+import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
 import {
   checkpointPathOf,
   hasAutomaticCheckpoints,
   savedPathOf,
   unsavedOutputOf,
-} from '../../../core/tasks/queue/files/task-folders.js';
-import { contentKey, keptPrefix, manifestKey, packKey } from '../../../core/tasks/queue/keys.js';
-import { resumePoint } from '../../../core/tasks/queue/leases.js';
-import { type CheckpointRef, type TaskRecord, type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
-import { several } from '../../../core/text/format.js';
-import { Damaged } from '../bucket/download.js';
-import { mapConcurrently } from '../bucket/requests.js';
-import type { SourceFile } from '../bucket/upload.js';
-import { ChunkWriter, randomPackName } from '../checkpoint/chunk-writer.js';
-import { readOrigin, type StoredCheckpoint } from '../checkpoint/origin.js';
-import { isBytecodeCache } from '../files/baseline.js';
-import { toFileInfo, totalBytes } from '../files/file-info.js';
-import { scanFolder } from '../files/scan.js';
-import { readListing } from '../inputs/local-data.js';
-import { copyAll, sourceCopyError } from '../inputs/source.js';
-import { rejectLinks } from './execution-folders.js';
-import type { ExecutionContext } from './execution-options.js';
+} from '@synkti/core/tasks/queue/files/task-folders';
+import { contentKey, keptPrefix, manifestKey, packKey } from '@synkti/core/tasks/queue/keys';
+import { resumePoint } from '@synkti/core/tasks/queue/leases';
+import { type CheckpointRef, type TaskRecord, type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
+import { several } from '@synkti/core/text/format';
+import { Damaged } from '../bucket/download.ts';
+import { mapConcurrently } from '../bucket/requests.ts';
+import type { SourceFile } from '../bucket/upload.ts';
+import { ChunkWriter, randomPackName } from '../checkpoint/chunk-writer.ts';
+import { readOrigin, type StoredCheckpoint } from '../checkpoint/origin.ts';
+import { isBytecodeCache } from '../files/baseline.ts';
+import { toFileInfo, totalBytes } from '../files/file-info.ts';
+import { scanFolder } from '../files/scan.ts';
+import { readListing } from '../inputs/local-data.ts';
+import { copyAll, sourceCopyError } from '../inputs/source.ts';
+import { rejectLinks } from './execution-folders.ts';
+import type { ExecutionContext } from './execution-options.ts';
 
 /** The number of the inherited checkpoint. The task's own saves follow it. */
 const INHERITED_SEQ = 1;

@@ -1,5 +1,5 @@
-import type { SecretMask } from '../../../core/text/secret-mask.js';
-import type { ExecutionOptions } from './execution-options.js';
+import type { SecretMask } from '@synkti/core/text/secret-mask';
+import type { ExecutionOptions } from './execution-options.ts';
 
 /**
  * Returns options that add each secret of an execution to its mask, and apply that to the execution's events. Their

@@ -1,5 +1,5 @@
-/** Tells the user that the node lacks the locale of their shell, which tools/client/run/node/start.sh has found out. */
-import { readRegularFile } from '../files/open-folder.js';
+/** Tells the user that the node lacks the locale of their shell, which packages/node-scripts/run/start.sh has found out. */
+import { readRegularFile } from '../files/open-folder.ts';
 
 const MAX_NAME_BYTES = 100;
 

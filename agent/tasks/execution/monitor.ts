@@ -5,21 +5,21 @@
  */
 
 import { type FSWatcher, watch } from 'node:fs';
-import type { Usage } from '../../../core/tasks/queue/task.js';
-import type { ActivitySample } from '../../../core/tasks/worker/running/activity.js';
-import { SECOND_MS } from '../../../core/units.js';
-import { serialQueue } from '../../base/serial-queue.js';
-import { watchGpus } from '../../machine/gpu-samples.js';
-import { readMarker } from '../checkpoint/marker.js';
-import type { Saver } from '../checkpoint/saver.js';
-import { LiveLog } from '../output/live-log.js';
-import { watchOutput } from '../program/activity.js';
-import { GpuMeter } from '../program/gpu-usage.js';
-import type { Program } from '../program/program.js';
-import { sampleIntervalMs } from '../program/usage.js';
-import type { ExecutionFolders } from './execution-folders.js';
-import type { ExecutionOptions } from './execution-options.js';
-import { SaveWatch, type SaveWatchOptions } from './save-watch.js';
+import type { Usage } from '@synkti/core/tasks/queue/task';
+import type { ActivitySample } from '@synkti/core/tasks/worker/running/activity';
+import { SECOND_MS } from '@synkti/core/units';
+import { serialQueue } from '../../base/serial-queue.ts';
+import { watchGpus } from '../../machine/gpu-samples.ts';
+import { readMarker } from '../checkpoint/marker.ts';
+import type { Saver } from '../checkpoint/saver.ts';
+import { LiveLog } from '../output/live-log.ts';
+import { watchOutput } from '../program/activity.ts';
+import { GpuMeter } from '../program/gpu-usage.ts';
+import type { Program } from '../program/program.ts';
+import { sampleIntervalMs } from '../program/usage.ts';
+import type { ExecutionFolders } from './execution-folders.ts';
+import type { ExecutionOptions } from './execution-options.ts';
+import { SaveWatch, type SaveWatchOptions } from './save-watch.ts';
 
 interface MonitorOptions
   extends SaveWatchOptions,

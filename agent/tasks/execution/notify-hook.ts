@@ -1,12 +1,12 @@
 /** Tells a task about a drain by sending a signal, or a POST request to its HTTP hook. */
 
-import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import type { WallMs } from '../../../core/time.js';
-import { SECOND_MS } from '../../../core/units.js';
-import { sendHttpRequest } from '../../base/http-client.js';
-import type { Program } from '../program/program.js';
-import type { ExecutionContext } from './execution-options.js';
+import { type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
+import { messageOf } from '@synkti/core/text/error-message';
+import type { WallMs } from '@synkti/core/time';
+import { SECOND_MS } from '@synkti/core/units';
+import { sendHttpRequest } from '../../base/http-client.ts';
+import type { Program } from '../program/program.ts';
+import type { ExecutionContext } from './execution-options.ts';
 
 /** These errors prove that the request did not reach a handler. */
 const UNREACHABLE_CODES = /^(ECONNREFUSED|EHOSTUNREACH|ENETUNREACH)$/;

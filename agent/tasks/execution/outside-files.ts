@@ -2,16 +2,16 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isSnakemakeJob } from '../../../core/tasks/queue/files/kept-files.js';
-import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import { isBytecodeCache } from '../files/baseline.js';
-import { isHidden, type Skips } from '../files/scan.js';
-import { skipsVirtualEnvironments } from '../output/environments.js';
-import type { KeptSource } from '../output/kept-files.js';
-import type { ExecutionFolders, TaskFolders } from './execution-folders.js';
+import { isSnakemakeJob } from '@synkti/core/tasks/queue/files/kept-files';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import { isBytecodeCache } from '../files/baseline.ts';
+import { isHidden, type Skips } from '../files/scan.ts';
+import { skipsVirtualEnvironments } from '../output/environments.ts';
+import type { KeptSource } from '../output/kept-files.ts';
+import type { ExecutionFolders, TaskFolders } from './execution-folders.ts';
 
 /**
- * Returns the folder that tools/client/run/node/start.sh chooses as HOME. With `suspend`, it chooses `SUSPENDED_HOME`.
+ * Returns the folder that packages/node-scripts/run/start.sh chooses as HOME. With `suspend`, it chooses `SUSPENDED_HOME`.
  */
 export const taskHomePath = ({ markerFolder }: Pick<TaskFolders, 'markerFolder'>): string => join(markerFolder, 'home');
 const SUSPENDED_HOME = 'var-tmp/home';

@@ -2,9 +2,9 @@
  * A container whose image is pulled before the rest of its task is ready. The image is protected from eviction from then on,
  * because `TaskImages.use` does not return until the container has started or been abandoned.
  */
-import { failure } from '../../../core/result.js';
-import type { StartError, StartResult } from '../program/program.js';
-import type { PinnedImageOptions } from '../versions/pinned-image.js';
+import { failure } from '@synkti/core/result';
+import type { StartError, StartResult } from '../program/program.ts';
+import type { PinnedImageOptions } from '../versions/pinned-image.ts';
 
 type StartContainer = PinnedImageOptions['start'];
 

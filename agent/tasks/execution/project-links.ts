@@ -2,8 +2,8 @@
 import { lstatSync } from 'node:fs';
 import { mkdir, rm, symlink } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
-import type { Workdir } from '../../../core/tasks/queue/task.js';
-import { rejectLinks } from './execution-folders.js';
+import type { Workdir } from '@synkti/core/tasks/queue/task';
+import { rejectLinks } from './execution-folders.ts';
 
 /**
  * Creates the symbolic links of the workdir. They are relative, because the working folder has another path in a

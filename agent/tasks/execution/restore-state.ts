@@ -1,21 +1,21 @@
 /** Finds the checkpoint that an execution starts from, and puts its files into the working folder. */
 
 import { join } from 'node:path';
-import { isQuietState } from '../../../core/tasks/queue/checkpoints/checkpoint-states.js';
-import { sourceOf } from '../../../core/tasks/queue/continuation/continuation.js';
-import { savedPathOf } from '../../../core/tasks/queue/files/task-folders.js';
-import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
-import { resumeArguments, selectResumable } from '../../../core/tasks/resume.js';
-import { shellWord } from '../../../core/text/split-command.js';
-import { Damaged } from '../bucket/download.js';
-import { type CheckpointOrigin, readOrigin } from '../checkpoint/origin.js';
-import { restoreOverlay } from '../checkpoint/overlay.js';
-import { restoredBytes, restoreFiles, restoreFolderModes } from '../checkpoint/restore.js';
-import { NO_STATE } from '../checkpoint/stored-state.js';
-import type { ExecutionFolders, TaskFolders } from './execution-folders.js';
-import type { ExecutionContext } from './execution-options.js';
-import { refuseOversizedData } from './full-disk.js';
-import { inheritCheckpoint } from './inherit.js';
+import { isQuietState } from '@synkti/core/tasks/queue/checkpoints/checkpoint-states';
+import { sourceOf } from '@synkti/core/tasks/queue/continuation/continuation';
+import { savedPathOf } from '@synkti/core/tasks/queue/files/task-folders';
+import { type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
+import { resumeArguments, selectResumable } from '@synkti/core/tasks/resume';
+import { shellWord } from '@synkti/core/text/split-command';
+import { Damaged } from '../bucket/download.ts';
+import { type CheckpointOrigin, readOrigin } from '../checkpoint/origin.ts';
+import { restoreOverlay } from '../checkpoint/overlay.ts';
+import { restoredBytes, restoreFiles, restoreFolderModes } from '../checkpoint/restore.ts';
+import { NO_STATE } from '../checkpoint/stored-state.ts';
+import type { ExecutionFolders, TaskFolders } from './execution-folders.ts';
+import type { ExecutionContext } from './execution-options.ts';
+import { refuseOversizedData } from './full-disk.ts';
+import { inheritCheckpoint } from './inherit.ts';
 
 interface RestoreOptions extends ExecutionContext {
   readonly folders: ExecutionFolders & TaskFolders;

@@ -1,20 +1,20 @@
 /** Takes the file SYNKTI_RESULT_FILE from a program that has succeeded. */
 import { lstat } from 'node:fs/promises';
 import { basename, dirname } from 'node:path';
-import { resultKey } from '../../../core/tasks/queue/keys.js';
+import { resultKey } from '@synkti/core/tasks/queue/keys';
 import {
   MAX_INLINE_RESULT_BYTES,
   MAX_RESULT_BYTES,
   RESULT_TOO_LARGE,
   type ResultFile,
-} from '../../../core/tasks/queue/reports/result-file.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import { withDeadline } from '../bucket/requests.js';
-import { readRegularFile } from '../files/open-folder.js';
-import type { ProgramExit } from '../program/program.js';
-import type { ExecutionContext } from './execution-options.js';
-import type { ExecutionStreams } from './execution-streams.js';
+} from '@synkti/core/tasks/queue/reports/result-file';
+import { messageOf } from '@synkti/core/text/error-message';
+import { MINUTE_MS } from '@synkti/core/units';
+import { withDeadline } from '../bucket/requests.ts';
+import { readRegularFile } from '../files/open-folder.ts';
+import type { ProgramExit } from '../program/program.ts';
+import type { ExecutionContext } from './execution-options.ts';
+import type { ExecutionStreams } from './execution-streams.ts';
 
 interface ResultOptions extends Pick<ExecutionContext, 'spec' | 'fencingToken' | 'transfer' | 'note'> {
   readonly folders: { readonly resultPath: string };

@@ -1,18 +1,18 @@
 /** Lays the results of other tasks over a working folder: see core/tasks/queue/files/result-layers.ts. */
 import { chmod, lstat, mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ancestorsOf } from '../../../core/tasks/continuation/edits.js';
-import { sourceOf } from '../../../core/tasks/queue/continuation/continuation.js';
-import { producerOf } from '../../../core/tasks/queue/fields.js';
-import { type ResultLayer, statePathOf } from '../../../core/tasks/queue/files/result-layers.js';
-import { checkpointPathOf } from '../../../core/tasks/queue/files/task-folders.js';
-import { several } from '../../../core/text/format.js';
-import { mapConcurrently } from '../bucket/requests.js';
-import { totalBytes } from '../files/file-info.js';
-import { RUNNABLE_DATA_MODE } from '../files/modes.js';
-import type { FileTimes } from '../files/provided-times.js';
-import { type CachedFile, copyCachedFile, listCachedTree } from '../inputs/cached-tree.js';
-import type { ExecutionContext } from './execution-options.js';
+import { ancestorsOf } from '@synkti/core/tasks/continuation/edits';
+import { sourceOf } from '@synkti/core/tasks/queue/continuation/continuation';
+import { producerOf } from '@synkti/core/tasks/queue/fields';
+import { type ResultLayer, statePathOf } from '@synkti/core/tasks/queue/files/result-layers';
+import { checkpointPathOf } from '@synkti/core/tasks/queue/files/task-folders';
+import { several } from '@synkti/core/text/format';
+import { mapConcurrently } from '../bucket/requests.ts';
+import { totalBytes } from '../files/file-info.ts';
+import { RUNNABLE_DATA_MODE } from '../files/modes.ts';
+import type { FileTimes } from '../files/provided-times.ts';
+import { type CachedFile, copyCachedFile, listCachedTree } from '../inputs/cached-tree.ts';
+import type { ExecutionContext } from './execution-options.ts';
 
 interface LayerOptions extends Pick<ExecutionContext, 'spec' | 'note' | 'restore' | 'cache'> {
   readonly workFolder: string;

@@ -2,22 +2,18 @@
 
 import { readdir } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { listAtRisk } from '../../../core/tasks/queue/files/at-risk.js';
-import {
-  checkpointPathOf,
-  hasAutomaticCheckpoints,
-  mayLeaveFiles,
-} from '../../../core/tasks/queue/files/task-folders.js';
-import { taskKey } from '../../../core/tasks/queue/task.js';
-import { type Look, type WrittenFile, WrittenFiles } from '../../../core/tasks/written-files.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { SECOND_MS } from '../../../core/units.js';
-import { serialQueue } from '../../base/serial-queue.js';
-import { readMarker } from '../checkpoint/marker.js';
-import type { Saver } from '../checkpoint/saver.js';
-import { NS_PER_MS, totalBytes } from '../files/file-info.js';
-import type { Program } from '../program/program.js';
-import type { ExecutionContext } from './execution-options.js';
+import { listAtRisk } from '@synkti/core/tasks/queue/files/at-risk';
+import { checkpointPathOf, hasAutomaticCheckpoints, mayLeaveFiles } from '@synkti/core/tasks/queue/files/task-folders';
+import { taskKey } from '@synkti/core/tasks/queue/task';
+import { type Look, type WrittenFile, WrittenFiles } from '@synkti/core/tasks/written-files';
+import { messageOf } from '@synkti/core/text/error-message';
+import { SECOND_MS } from '@synkti/core/units';
+import { serialQueue } from '../../base/serial-queue.ts';
+import { readMarker } from '../checkpoint/marker.ts';
+import type { Saver } from '../checkpoint/saver.ts';
+import { NS_PER_MS, totalBytes } from '../files/file-info.ts';
+import type { Program } from '../program/program.ts';
+import type { ExecutionContext } from './execution-options.ts';
 
 export interface SaveWatchOptions
   extends Pick<ExecutionContext, 'spec' | 'fencingToken' | 'restore' | 'note' | 'onEvent'> {

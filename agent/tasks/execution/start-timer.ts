@@ -1,7 +1,7 @@
 /** Measures the steps between the claim of a task and the start of its program, for `synkti tasks show`, and reports slow ones. */
-import type { NodeBoot, StartTimes } from '../../../core/tasks/queue/reports/start-times.js';
-import { PROGRESS_MS, type ProgressOptions, reportProgress } from '../output/upload-progress.js';
-import type { ExecutionOptions } from './execution-options.js';
+import type { NodeBoot, StartTimes } from '@synkti/core/tasks/queue/reports/start-times';
+import { PROGRESS_MS, type ProgressOptions, reportProgress } from '../output/upload-progress.ts';
+import type { ExecutionOptions } from './execution-options.ts';
 
 type StartStep = 'dataMs' | 'packagesMs' | 'imageMs' | 'restoreMs';
 

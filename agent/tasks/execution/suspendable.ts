@@ -3,34 +3,34 @@
  * over. The last two happen within the same execution, so they use none of the task's retries.
  */
 import { join } from 'node:path';
-import { parseTaskKey, taskKey } from '../../../core/tasks/queue/task.js';
-import type { ImageFacts } from '../../../core/tasks/suspend/facts.js';
-import type { Restart } from '../../../core/tasks/worker/port.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { countText } from '../../../core/text/format.js';
-import type { Invocation } from '../../drivers/privileges.js';
-import type { Access } from '../../roles/access.js';
-import { Unavailable } from '../bucket/download.js';
-import { Checkpoints } from '../checkpoint/checkpoint.js';
-import { readOrigin, type StoredCheckpoint } from '../checkpoint/origin.js';
-import { describeRestored, type RestoredFile, restoredBytes, restoreFiles } from '../checkpoint/restore.js';
-import type { Saver } from '../checkpoint/saver.js';
-import { isDiskFullError } from '../files/disk-space.js';
-import { CREATE_VENV_SCRIPT, venvVariables } from '../inputs/workdir.js';
-import { type Program, processEnvironment } from '../program/program.js';
-import { changeOwner } from '../program/task-users.js';
-import { type CredentialsRelay, openCredentialsRelay } from '../suspend/credentials.js';
-import { criuMessageOf } from '../suspend/criu.js';
-import { IMAGE_FOLDER, RECORD_PROVIDED_SCRIPT, TaskFiles } from '../suspend/files.js';
-import { Images, readFacts } from '../suspend/images.js';
-import { findChangedFile } from '../suspend/inspect.js';
-import { FENCING_TOKEN_FILE, writeNodeFiles } from '../suspend/node-files.js';
-import { SuspendableProcess } from '../suspend/process.js';
-import { type SandboxConfig, VISIBLE_HOME } from '../suspend/sandbox.js';
-import type { Suspension } from '../suspend/self-test.js';
-import type { ExecutionFolders } from './execution-folders.js';
-import type { ExecutionContext } from './execution-options.js';
-import { OversizedData, refuseOversizedData } from './full-disk.js';
+import { parseTaskKey, taskKey } from '@synkti/core/tasks/queue/task';
+import type { ImageFacts } from '@synkti/core/tasks/suspend/facts';
+import type { Restart } from '@synkti/core/tasks/worker/port';
+import { messageOf } from '@synkti/core/text/error-message';
+import { countText } from '@synkti/core/text/format';
+import type { Invocation } from '../../drivers/privileges.ts';
+import type { Access } from '../../roles/access.ts';
+import { Unavailable } from '../bucket/download.ts';
+import { Checkpoints } from '../checkpoint/checkpoint.ts';
+import { readOrigin, type StoredCheckpoint } from '../checkpoint/origin.ts';
+import { describeRestored, type RestoredFile, restoredBytes, restoreFiles } from '../checkpoint/restore.ts';
+import type { Saver } from '../checkpoint/saver.ts';
+import { isDiskFullError } from '../files/disk-space.ts';
+import { CREATE_VENV_SCRIPT, venvVariables } from '../inputs/workdir.ts';
+import { type Program, processEnvironment } from '../program/program.ts';
+import { changeOwner } from '../program/task-users.ts';
+import { type CredentialsRelay, openCredentialsRelay } from '../suspend/credentials.ts';
+import { criuMessageOf } from '../suspend/criu.ts';
+import { IMAGE_FOLDER, RECORD_PROVIDED_SCRIPT, TaskFiles } from '../suspend/files.ts';
+import { Images, readFacts } from '../suspend/images.ts';
+import { findChangedFile } from '../suspend/inspect.ts';
+import { FENCING_TOKEN_FILE, writeNodeFiles } from '../suspend/node-files.ts';
+import { SuspendableProcess } from '../suspend/process.ts';
+import { type SandboxConfig, VISIBLE_HOME } from '../suspend/sandbox.ts';
+import type { Suspension } from '../suspend/self-test.ts';
+import type { ExecutionFolders } from './execution-folders.ts';
+import type { ExecutionContext } from './execution-options.ts';
+import { OversizedData, refuseOversizedData } from './full-disk.ts';
 
 /** What an execution has prepared for the program of a task with `suspend`. */
 export interface SuspendablePreparation {

@@ -7,52 +7,52 @@
 import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Overlay } from '../../../core/tasks/queue/checkpoints/checkpoint-details.js';
-import { sourceOf } from '../../../core/tasks/queue/continuation/continuation.js';
-import { discardedText } from '../../../core/tasks/queue/files/discarded-files.js';
-import { toRaw } from '../../../core/tasks/queue/files/file-names.js';
-import { keepsOtherFiles } from '../../../core/tasks/queue/files/kept-files.js';
-import { OWN_FOLDER } from '../../../core/tasks/queue/files/run-layout.js';
+import type { Overlay } from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
+import { sourceOf } from '@synkti/core/tasks/queue/continuation/continuation';
+import { discardedText } from '@synkti/core/tasks/queue/files/discarded-files';
+import { toRaw } from '@synkti/core/tasks/queue/files/file-names';
+import { keepsOtherFiles } from '@synkti/core/tasks/queue/files/kept-files';
+import { OWN_FOLDER } from '@synkti/core/tasks/queue/files/run-layout';
 import {
   checkpointPathOf,
   hasAutomaticCheckpoints,
   isProjectTask,
   outputPathOf,
-} from '../../../core/tasks/queue/files/task-folders.js';
-import type { CheckpointRef } from '../../../core/tasks/queue/task.js';
-import { isAfterSuccess, type KeepReason } from '../../../core/tasks/worker/port.js';
-import type { WrittenFile } from '../../../core/tasks/written-files.js';
-import { SECOND_MS } from '../../../core/units.js';
-import type { CheckpointsOptions } from '../checkpoint/checkpoint.js';
-import type { CheckpointOrigin } from '../checkpoint/origin.js';
-import { describeRestored } from '../checkpoint/restore.js';
-import { CLOCK_TICK_MS } from '../checkpoint/staging.js';
-import { Baseline, isBytecodeCache } from '../files/baseline.js';
-import { type FileInfo, NS_PER_MS } from '../files/file-info.js';
+} from '@synkti/core/tasks/queue/files/task-folders';
+import type { CheckpointRef } from '@synkti/core/tasks/queue/task';
+import { isAfterSuccess, type KeepReason } from '@synkti/core/tasks/worker/port';
+import type { WrittenFile } from '@synkti/core/tasks/written-files';
+import { SECOND_MS } from '@synkti/core/units';
+import type { CheckpointsOptions } from '../checkpoint/checkpoint.ts';
+import type { CheckpointOrigin } from '../checkpoint/origin.ts';
+import { describeRestored } from '../checkpoint/restore.ts';
+import { CLOCK_TICK_MS } from '../checkpoint/staging.ts';
+import { Baseline, isBytecodeCache } from '../files/baseline.ts';
+import { type FileInfo, NS_PER_MS } from '../files/file-info.ts';
 import {
   correctFutureTimes,
   type FileTimes,
   folderTimes,
   setTimes,
   shiftToJustBefore,
-} from '../files/provided-times.js';
-import { type Skips, scanFolder } from '../files/scan.js';
-import type { PreparedWorkdir } from '../inputs/workdir.js';
-import { FileKeeper, type FileSelection, type KeptSource, readKeptSoFar } from '../output/kept-files.js';
-import { type ProvidedFiles, readProvidedFiles, saveOutput } from '../output/output.js';
-import type { Mount } from '../output/output-links.js';
-import { storedPathsNote } from '../output/stored-paths.js';
-import { changeOwner } from '../program/task-users.js';
-import { provideData } from './data-links.js';
-import { type ExecutionFolders, rejectLinks, type TaskFolders } from './execution-folders.js';
-import type { ExecutionInputs } from './execution-inputs.js';
-import type { ExecutionContext } from './execution-options.js';
-import { checkpointFolderOf, keptPartOf, withoutEnvironments } from './file-choice.js';
-import { missingLocaleNotes } from './missing-locale.js';
-import { outsideSources } from './outside-files.js';
-import { createProjectLinks } from './project-links.js';
-import { findOrigin, isOfWorkFolder, restoreOrigin, withResumeArguments } from './restore-state.js';
-import { applyResultLayers, noteShadowedOutputs } from './result-layers.js';
+} from '../files/provided-times.ts';
+import { type Skips, scanFolder } from '../files/scan.ts';
+import type { PreparedWorkdir } from '../inputs/workdir.ts';
+import { FileKeeper, type FileSelection, type KeptSource, readKeptSoFar } from '../output/kept-files.ts';
+import { type ProvidedFiles, readProvidedFiles, saveOutput } from '../output/output.ts';
+import type { Mount } from '../output/output-links.ts';
+import { storedPathsNote } from '../output/stored-paths.ts';
+import { changeOwner } from '../program/task-users.ts';
+import { provideData } from './data-links.ts';
+import { type ExecutionFolders, rejectLinks, type TaskFolders } from './execution-folders.ts';
+import type { ExecutionInputs } from './execution-inputs.ts';
+import type { ExecutionContext } from './execution-options.ts';
+import { checkpointFolderOf, keptPartOf, withoutEnvironments } from './file-choice.ts';
+import { missingLocaleNotes } from './missing-locale.ts';
+import { outsideSources } from './outside-files.ts';
+import { createProjectLinks } from './project-links.ts';
+import { findOrigin, isOfWorkFolder, restoreOrigin, withResumeArguments } from './restore-state.ts';
+import { applyResultLayers, noteShadowedOutputs } from './result-layers.ts';
 
 export type InitialState = Pick<CheckpointsOptions, 'origin' | 'restored' | 'preparedMs' | 'baseline' | 'overlay'>;
 

@@ -11,9 +11,9 @@
 
 import { type BigIntStats, lstatSync, readdirSync } from 'node:fs';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { Overlay } from '../../../core/tasks/queue/checkpoints/checkpoint-details.js';
-import { joinRaw, setTime } from './open-folder.js';
-import { childPath, type FolderScan, parentOf, type Skips } from './scan.js';
+import type { Overlay } from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
+import { joinRaw, setTime } from './open-folder.ts';
+import { childPath, type FolderScan, parentOf, type Skips } from './scan.ts';
 
 /** The provided entries that are known to be touched. A set never changes, so a snapshot can rely on it. */
 export type Touched = ReadonlySet<string>;

@@ -1,7 +1,7 @@
 /** The thresholds at which a node evicts cached folders and images, and at which it no longer starts tasks. */
 import { statfs } from 'node:fs/promises';
-import { messageOf } from '../../../core/text/error-message.js';
-import { MIB } from '../../../core/units.js';
+import { messageOf } from '@synkti/core/text/error-message';
+import { MIB } from '@synkti/core/units';
 
 export interface DiskSpace {
   readonly freeBytes: number;

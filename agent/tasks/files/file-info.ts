@@ -9,7 +9,7 @@
  * - Two writes within one tick of the file system's clock get the same time.
  */
 import type { BigIntStats } from 'node:fs';
-import { sumOf } from '../../../core/sum.js';
+import { sumOf } from '@synkti/core/sum';
 
 /** A file's metadata at the time of a scan. */
 export interface FileInfo {

@@ -2,7 +2,7 @@
 import { type BigIntStats, readlinkSync } from 'node:fs';
 import { lstat } from 'node:fs/promises';
 import { posix } from 'node:path';
-import { isGone, type OpenFolder } from './open-folder.js';
+import { isGone, type OpenFolder } from './open-folder.ts';
 
 /** The maximum length of a chain of symbolic links. */
 const MAX_LINK_HOPS = 8;

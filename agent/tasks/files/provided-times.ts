@@ -5,7 +5,7 @@
 import { lstatSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { setTime } from './open-folder.js';
+import { setTime } from './open-folder.ts';
 
 /** Modification times in microseconds, by paths that are relative to the working folder. */
 export type FileTimes = ReadonlyMap<string, number>;

@@ -10,15 +10,15 @@
 import { type BigIntStats, lstatSync, readdirSync } from 'node:fs';
 import { relative } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { failure, type Result, success } from '../../../core/result.js';
-import { MAX_LINKS } from '../../../core/tasks/queue/checkpoints/checkpoint-details.js';
-import type { Links } from '../../../core/tasks/queue/checkpoints/manifest.js';
-import { MAX_FILES } from '../../../core/tasks/queue/checkpoints/manifest.js';
-import { pathProblem } from '../../../core/tasks/queue/fields.js';
-import { plainName, storedName, storedNames, toRaw } from '../../../core/tasks/queue/files/file-names.js';
-import { type FileInfo, toFileInfo } from './file-info.js';
-import { type LinkedFile, readLink, resolveLink, targetOf } from './links.js';
-import { isGone, OpenFolder } from './open-folder.js';
+import { failure, type Result, success } from '@synkti/core/result';
+import { MAX_LINKS } from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
+import type { Links } from '@synkti/core/tasks/queue/checkpoints/manifest';
+import { MAX_FILES } from '@synkti/core/tasks/queue/checkpoints/manifest';
+import { pathProblem } from '@synkti/core/tasks/queue/fields';
+import { plainName, storedName, storedNames, toRaw } from '@synkti/core/tasks/queue/files/file-names';
+import { type FileInfo, toFileInfo } from './file-info.ts';
+import { type LinkedFile, readLink, resolveLink, targetOf } from './links.ts';
+import { isGone, OpenFolder } from './open-folder.ts';
 
 export interface FolderInfo {
   readonly rawPath: string;

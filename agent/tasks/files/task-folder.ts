@@ -1,7 +1,7 @@
 /** Reaches the files of a task's checkpoint folder by their raw paths, without following a link. */
 import { type BigIntStats, lstatSync } from 'node:fs';
-import { FolderCursor, type OpenFolder } from './open-folder.js';
-import { openTaskFolder } from './scan.js';
+import { FolderCursor, type OpenFolder } from './open-folder.ts';
+import { openTaskFolder } from './scan.ts';
 
 export interface FolderPaths {
   readonly checkpointFolder: string;

@@ -10,13 +10,13 @@ import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { lstat, mkdir, rename, rm, writeFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
-import { messageOf } from '../../../core/text/error-message.js';
-import { MIB, MINUTE_MS } from '../../../core/units.js';
-import type { Log } from '../../base/log.js';
-import { processEnvironment } from '../program/program.js';
-import { asUser, killUserProcesses, type TaskUsers } from '../program/task-users.js';
-import type { FolderCache } from './folder-cache.js';
-import { likelyImports, listModules } from './module-order.js';
+import { messageOf } from '@synkti/core/text/error-message';
+import { MIB, MINUTE_MS } from '@synkti/core/units';
+import type { Log } from '../../base/log.ts';
+import { processEnvironment } from '../program/program.ts';
+import { asUser, killUserProcesses, type TaskUsers } from '../program/task-users.ts';
+import type { FolderCache } from './folder-cache.ts';
+import { likelyImports, listModules } from './module-order.ts';
 
 interface CompilerOptions {
   readonly users: TaskUsers;

@@ -2,7 +2,7 @@
 import { constants } from 'node:fs';
 import { copyFile, lstat, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { mapConcurrently } from '../bucket/requests.js';
+import { mapConcurrently } from '../bucket/requests.ts';
 
 export interface CachedFile {
   /** The path that the file gets in the working folder. */

@@ -5,19 +5,19 @@
 import { createHash } from 'node:crypto';
 import { mkdir, rm, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { RegionalPage, Transfer } from '../../../aws/transfer.js';
-import { sumOf } from '../../../core/sum.js';
-import { MAX_DATA_FILES } from '../../../core/tasks/queue/data/local-data.js';
-import { pathProblem, producerOf } from '../../../core/tasks/queue/fields.js';
-import { countDeletedCredentials } from '../../../core/tasks/queue/files/credential-files.js';
-import { joinUnchanged, unchangedText } from '../../../core/tasks/queue/files/unchanged-files.js';
-import { Damaged, type Downloader, ObjectChanged } from '../bucket/download.js';
-import { mapConcurrently } from '../bucket/requests.js';
-import { totalBytes } from '../files/file-info.js';
-import { setTime } from '../files/open-folder.js';
-import { quote } from '../files/scan.js';
-import type { Fill } from './folder-cache.js';
-import type { OutputFolder } from './producers.js';
+import type { RegionalPage, Transfer } from '@synkti/aws/transfer';
+import { sumOf } from '@synkti/core/sum';
+import { MAX_DATA_FILES } from '@synkti/core/tasks/queue/data/local-data';
+import { pathProblem, producerOf } from '@synkti/core/tasks/queue/fields';
+import { countDeletedCredentials } from '@synkti/core/tasks/queue/files/credential-files';
+import { joinUnchanged, unchangedText } from '@synkti/core/tasks/queue/files/unchanged-files';
+import { Damaged, type Downloader, ObjectChanged } from '../bucket/download.ts';
+import { mapConcurrently } from '../bucket/requests.ts';
+import { totalBytes } from '../files/file-info.ts';
+import { setTime } from '../files/open-folder.ts';
+import { quote } from '../files/scan.ts';
+import type { Fill } from './folder-cache.ts';
+import type { OutputFolder } from './producers.ts';
 
 /** Data that keeps changing is listed at most this many times for one download. */
 const MAX_LISTINGS = 5;

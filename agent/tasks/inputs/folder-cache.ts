@@ -9,12 +9,12 @@ import { createHash } from 'node:crypto';
 import { existsSync, renameSync } from 'node:fs';
 import { mkdir, readdir, rm, stat, utimes } from 'node:fs/promises';
 import { join } from 'node:path';
-import { invariant } from '../../../core/invariant.js';
-import { sumOf } from '../../../core/sum.js';
-import { cachedDataDigest, MAX_CACHED_DATA } from '../../../core/tasks/worker/queue/cached-data.js';
-import { type DiskSpace, isLowOnSpace, isNearlyFull, readDiskSpace } from '../files/disk-space.js';
-import { runCommand } from '../program/task-users.js';
-import { createMaintenance } from './maintenance.js';
+import { invariant } from '@synkti/core/invariant';
+import { sumOf } from '@synkti/core/sum';
+import { cachedDataDigest, MAX_CACHED_DATA } from '@synkti/core/tasks/worker/queue/cached-data';
+import { type DiskSpace, isLowOnSpace, isNearlyFull, readDiskSpace } from '../files/disk-space.ts';
+import { runCommand } from '../program/task-users.ts';
+import { createMaintenance } from './maintenance.ts';
 
 /** Fills an empty folder. If it fails, the error's message is one sentence for the user. */
 export type Fill = (target: FillTarget) => Promise<void>;

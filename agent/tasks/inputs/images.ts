@@ -6,12 +6,12 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { failure } from '../../../core/result.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import type { DockerEngine } from '../../drivers/docker-engine.js';
-import { isLowOnSpace, readDiskSpace } from '../files/disk-space.js';
-import { startFailure } from '../program/container.js';
-import type { StartResult } from '../program/program.js';
+import { failure } from '@synkti/core/result';
+import { MINUTE_MS } from '@synkti/core/units';
+import type { DockerEngine } from '../../drivers/docker-engine.ts';
+import { isLowOnSpace, readDiskSpace } from '../files/disk-space.ts';
+import { startFailure } from '../program/container.ts';
+import type { StartResult } from '../program/program.ts';
 
 interface TaskImagesOptions {
   readonly stateDir: string;

@@ -3,9 +3,9 @@
  * were computed. The file is outside that folder, because programs take each entry there for an input.
  */
 import { chmod, writeFile } from 'node:fs/promises';
-import { producerOf } from '../../../core/tasks/queue/fields.js';
-import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import type { OutputFolder } from './producers.js';
+import { producerOf } from '@synkti/core/tasks/queue/fields';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import type { OutputFolder } from './producers.ts';
 
 export const readsOutputs = ({ data }: Pick<TaskSpec, 'data'>): boolean => data.some((url) => producerOf(url) !== null);
 

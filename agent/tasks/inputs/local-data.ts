@@ -4,8 +4,8 @@ import { createReadStream, createWriteStream } from 'node:fs';
 import { chmod, mkdir, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { inParallel } from '../../../aws/parallel.js';
-import type { LocalData } from '../../../core/tasks/queue/data/data-urls.js';
+import { inParallel } from '@synkti/aws/parallel';
+import type { LocalData } from '@synkti/core/tasks/queue/data/data-urls';
 import {
   type ListedFile,
   type LocalListing,
@@ -15,14 +15,14 @@ import {
   parseListing,
   pieceKey,
   piecesOf,
-} from '../../../core/tasks/queue/data/local-data.js';
-import { MIB } from '../../../core/units.js';
-import { Damaged, type Downloader } from '../bucket/download.js';
-import { mapConcurrently } from '../bucket/requests.js';
-import { totalBytes } from '../files/file-info.js';
-import { setTime } from '../files/open-folder.js';
-import { setFolderTimes } from './data.js';
-import type { Fill, FillTarget } from './folder-cache.js';
+} from '@synkti/core/tasks/queue/data/local-data';
+import { MIB } from '@synkti/core/units';
+import { Damaged, type Downloader } from '../bucket/download.ts';
+import { mapConcurrently } from '../bucket/requests.ts';
+import { totalBytes } from '../files/file-info.ts';
+import { setTime } from '../files/open-folder.ts';
+import { setFolderTimes } from './data.ts';
+import type { Fill, FillTarget } from './folder-cache.ts';
 
 /**
  * The most pieces of large files that are downloaded at once. Each waits in the scratch folder until it is verified.

@@ -4,8 +4,8 @@
  */
 import { readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { MIB } from '../../../core/units.js';
-import { readRegularFile } from '../files/open-folder.js';
+import { MIB } from '@synkti/core/units';
+import { readRegularFile } from '../files/open-folder.ts';
 
 export interface InstalledModules {
   readonly sitePackages: string;

@@ -1,17 +1,17 @@
 /** Finds the output folders that a task names as `task:ID` in its `data`. Their addresses depend on who completed them. */
 
-import { byName } from '../../../aws/tasks/ids.js';
-import { inputNotes } from '../../../aws/tasks/input-notes.js';
-import type { QueueReader } from '../../../aws/tasks/reader.js';
-import { reusedIdText } from '../../../core/stored/tasks/records.js';
-import { indexesIn } from '../../../core/tasks/gates/ranges.js';
-import type { Values } from '../../../core/tasks/queue/arrays/each.js';
-import { memberId, splitMemberId } from '../../../core/tasks/queue/arrays/member-id.js';
-import type { UnchangedFiles } from '../../../core/tasks/queue/files/unchanged-files.js';
-import { outputPrefix } from '../../../core/tasks/queue/keys.js';
-import type { OutputRef, TaskSpec } from '../../../core/tasks/queue/task.js';
-import { serialQueue } from '../../base/serial-queue.js';
-import { Damaged } from '../bucket/download.js';
+import { byName } from '@synkti/aws/tasks/ids';
+import { inputNotes } from '@synkti/aws/tasks/input-notes';
+import type { QueueReader } from '@synkti/aws/tasks/reader';
+import { reusedIdText } from '@synkti/core/stored/tasks/records';
+import { indexesIn } from '@synkti/core/tasks/gates/ranges';
+import type { Values } from '@synkti/core/tasks/queue/arrays/each';
+import { memberId, splitMemberId } from '@synkti/core/tasks/queue/arrays/member-id';
+import type { UnchangedFiles } from '@synkti/core/tasks/queue/files/unchanged-files';
+import { outputPrefix } from '@synkti/core/tasks/queue/keys';
+import type { OutputRef, TaskSpec } from '@synkti/core/tasks/queue/task';
+import { serialQueue } from '../../base/serial-queue.ts';
+import { Damaged } from '../bucket/download.ts';
 
 export interface OutputFolder {
   /** The task that has written the folder, and its values if it is part of a sweep. */

@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process';
 import { mkdir, rm, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { EMPTY_PYTHON, PYTHON } from '../../../core/tasks/rules.js';
-import { SECOND_MS } from '../../../core/units.js';
-import type { Log } from '../../base/log.js';
+import { EMPTY_PYTHON, PYTHON } from '@synkti/core/tasks/rules';
+import { SECOND_MS } from '@synkti/core/units';
+import type { Log } from '../../base/log.ts';
 
 const TIMEOUT_MS = 30 * SECOND_MS;
 

@@ -1,17 +1,17 @@
 /** Reads and copies what a task of `submit --continue` takes over from its source: see core/tasks/queue/continuation/continuation.ts. */
-import type { Copy } from '../../../aws/copy-object.js';
-import { classify } from '../../../aws/errors.js';
-import { inParallel } from '../../../aws/parallel.js';
-import { isTemporary } from '../../../aws/retry.js';
-import { specOf } from '../../../aws/tasks/end.js';
-import { withKeptSave } from '../../../aws/tasks/kept.js';
-import type { QueueReader } from '../../../aws/tasks/reader.js';
-import type { QueueStore } from '../../../aws/tasks/store.js';
-import type { Transfer } from '../../../aws/transfer.js';
-import { type Run, type TaskRecord, taskKey } from '../../../core/tasks/queue/task.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { serialQueue } from '../../base/serial-queue.js';
-import { Damaged, Unavailable } from '../bucket/download.js';
+import type { Copy } from '@synkti/aws/copy-object';
+import { classify } from '@synkti/aws/errors';
+import { inParallel } from '@synkti/aws/parallel';
+import { isTemporary } from '@synkti/aws/retry';
+import { specOf } from '@synkti/aws/tasks/end';
+import { withKeptSave } from '@synkti/aws/tasks/kept';
+import type { QueueReader } from '@synkti/aws/tasks/reader';
+import type { QueueStore } from '@synkti/aws/tasks/store';
+import type { Transfer } from '@synkti/aws/transfer';
+import { type Run, type TaskRecord, taskKey } from '@synkti/core/tasks/queue/task';
+import { messageOf } from '@synkti/core/text/error-message';
+import { serialQueue } from '../../base/serial-queue.ts';
+import { Damaged, Unavailable } from '../bucket/download.ts';
 
 /**
  * Returns the spec and the lease of a run.

@@ -17,32 +17,32 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { appendFile, chmod, mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { unzip, zip } from '../../../aws/zip.js';
-import { isLocalType } from '../../../core/hardware/instance-sizes.js';
-import { read } from '../../../core/spec/field.js';
-import { archivedTimeUs, namesItsSetup } from '../../../core/stored/tasks/archives.js';
-import { installerFailureIn } from '../../../core/stored/tasks/tails.js';
-import { isAtOrBelow } from '../../../core/tasks/queue/files/file-names.js';
-import { workdirKey } from '../../../core/tasks/queue/keys.js';
-import { INSTALLER_FAILURE, type InstallerFailure } from '../../../core/tasks/queue/reports/tail-facts.js';
-import type { Workdir } from '../../../core/tasks/queue/task.js';
-import { EMPTY_PYTHON } from '../../../core/tasks/rules.js';
-import { MAX_PINS_TEXT } from '../../../core/tasks/versions/pins.js';
-import { workdirName } from '../../../core/tasks/worker/queue/cached-data.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { MIB, SECOND_MS } from '../../../core/units.js';
-import { readEnd } from '../../drivers/log-file.js';
-import { workloadPidFile } from '../../drivers/process-group.js';
-import { Damaged, type Downloader } from '../bucket/download.js';
-import { RUNNABLE_DATA_MODE } from '../files/modes.js';
-import { readRegularFile, setTime } from '../files/open-folder.js';
-import { type FileTimes, withoutRewritten } from '../files/provided-times.js';
-import { runningSetups } from '../program/activity.js';
-import { type Program, startProcess } from '../program/program.js';
-import { asUser, changeOwner, cleanUpUser, runCommand, type TaskUsers } from '../program/task-users.js';
-import { BYTECODE_PENDING } from './bytecode.js';
-import { downloadsFolder, type Fill, type FillTarget, removeFolder } from './folder-cache.js';
-import { sealFolder } from './seal.js';
+import { unzip, zip } from '@synkti/aws/zip';
+import { isLocalType } from '@synkti/core/hardware/instance-sizes';
+import { read } from '@synkti/core/spec/field';
+import { archivedTimeUs, namesItsSetup } from '@synkti/core/stored/tasks/archives';
+import { installerFailureIn } from '@synkti/core/stored/tasks/tails';
+import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
+import { workdirKey } from '@synkti/core/tasks/queue/keys';
+import { INSTALLER_FAILURE, type InstallerFailure } from '@synkti/core/tasks/queue/reports/tail-facts';
+import type { Workdir } from '@synkti/core/tasks/queue/task';
+import { EMPTY_PYTHON } from '@synkti/core/tasks/rules';
+import { MAX_PINS_TEXT } from '@synkti/core/tasks/versions/pins';
+import { workdirName } from '@synkti/core/tasks/worker/queue/cached-data';
+import { messageOf } from '@synkti/core/text/error-message';
+import { MIB, SECOND_MS } from '@synkti/core/units';
+import { readEnd } from '../../drivers/log-file.ts';
+import { workloadPidFile } from '../../drivers/process-group.ts';
+import { Damaged, type Downloader } from '../bucket/download.ts';
+import { RUNNABLE_DATA_MODE } from '../files/modes.ts';
+import { readRegularFile, setTime } from '../files/open-folder.ts';
+import { type FileTimes, withoutRewritten } from '../files/provided-times.ts';
+import { runningSetups } from '../program/activity.ts';
+import { type Program, startProcess } from '../program/program.ts';
+import { asUser, changeOwner, cleanUpUser, runCommand, type TaskUsers } from '../program/task-users.ts';
+import { BYTECODE_PENDING } from './bytecode.ts';
+import { downloadsFolder, type Fill, type FillTarget, removeFolder } from './folder-cache.ts';
+import { sealFolder } from './seal.ts';
 
 interface WorkdirOptions {
   readonly workdir: Workdir;
@@ -86,7 +86,7 @@ const STOP_TIMEOUT_MS = 5 * SECOND_MS;
 /** What a cached folder has. No task sees one that has only an archive. */
 export type CachedContents = 'archive' | 'files' | 'setup';
 
-/** What the node asks of the installer of `synkti run`. tools/client/run/node/pins.py explains the actions. */
+/** What the node asks of the installer of `synkti run`. packages/node-scripts/run/pins.py explains the actions. */
 export type InstallerRequest =
   { readonly action: 'resolve' | 'refresh' } | { readonly action: 'repeat' | 'check'; readonly pins: string };
 
@@ -226,7 +226,7 @@ const createVenvScript = (...flags: readonly string[]): string => `command -v py
 export const CREATE_VENV_SCRIPT = createVenvScript();
 /**
  * Creates the environment without pip. The installer of `synkti run` has a faster way to add that: see
- * tools/client/run/node/bootstrap.py.
+ * packages/node-scripts/run/bootstrap.py.
  */
 const CREATE_BARE_VENV_SCRIPT = createVenvScript('--without-pip');
 

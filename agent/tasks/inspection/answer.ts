@@ -1,10 +1,10 @@
 /** Collects the frames of one answer, and uploads them in parts, one at a time. */
-import { pause } from '../../../aws/pause.js';
-import type { Transfer } from '../../../aws/transfer.js';
-import { type Frame, frameLine } from '../../../core/tasks/inspection/frames.js';
-import { answerPrefix, MAX_AGE_MS, WINDOW_BYTES } from '../../../core/tasks/inspection/protocol.js';
-import { MIB, SECOND_MS } from '../../../core/units.js';
-import { withDeadline } from '../bucket/requests.js';
+import { pause } from '@synkti/aws/pause';
+import type { Transfer } from '@synkti/aws/transfer';
+import { type Frame, frameLine } from '@synkti/core/tasks/inspection/frames';
+import { answerPrefix, MAX_AGE_MS, WINDOW_BYTES } from '@synkti/core/tasks/inspection/protocol';
+import { MIB, SECOND_MS } from '@synkti/core/units';
+import { withDeadline } from '../bucket/requests.ts';
 
 /**
  * The usual size of a full part. The agent's own process signs a part, so a larger one would hold up its other work.

@@ -1,10 +1,10 @@
 /** Answers `tasks exec`: notes the command, runs it within its limits, and passes its output on. */
-import type { End } from '../../../core/tasks/inspection/frames.js';
-import { MAX_OUTPUT_BYTES, type Question } from '../../../core/tasks/inspection/protocol.js';
-import { showBytes, showSpan } from '../../../core/text/format.js';
-import type { OnOutput } from '../program/streams.js';
-import type { Answer } from './answer.js';
-import type { StartedExecution } from './subject.js';
+import type { End } from '@synkti/core/tasks/inspection/frames';
+import { MAX_OUTPUT_BYTES, type Question } from '@synkti/core/tasks/inspection/protocol';
+import { showBytes, showSpan } from '@synkti/core/text/format';
+import type { OnOutput } from '../program/streams.ts';
+import type { Answer } from './answer.ts';
+import type { StartedExecution } from './subject.ts';
 
 const FLUSH_INTERVAL_MS = 50;
 

@@ -1,22 +1,22 @@
 /** Answers `tasks get --live`: goes through the files in rounds, and sends the bytes that the client lacks. */
 import type { BigIntStats } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
-import { digestOf } from '../../../aws/chunk-digests.js';
-import { pause } from '../../../aws/pause.js';
-import { sumOf } from '../../../core/sum.js';
-import { BLOCK_BYTES, type CopiedFile } from '../../../core/tasks/inspection/blocks.js';
-import type { End } from '../../../core/tasks/inspection/frames.js';
-import { type Aliases, namesOf } from '../../../core/tasks/inspection/paths.js';
-import type { Question } from '../../../core/tasks/inspection/protocol.js';
-import { pathProblem } from '../../../core/tasks/queue/fields.js';
-import { toRaw } from '../../../core/tasks/queue/files/file-names.js';
-import { checkpointPathOf, outputPathOf } from '../../../core/tasks/queue/files/task-folders.js';
-import { several } from '../../../core/text/format.js';
-import { MIB, SECOND_MS } from '../../../core/units.js';
-import { isGone } from '../files/open-folder.js';
-import type { Answer } from './answer.js';
-import type { InspectedExecution, StartedExecution } from './subject.js';
-import { type FoundFile, LEADS_OUTSIDE, type TaskTree, TreeWalk, whyUnreadable } from './tree.js';
+import { digestOf } from '@synkti/aws/chunk-digests';
+import { pause } from '@synkti/aws/pause';
+import { sumOf } from '@synkti/core/sum';
+import { BLOCK_BYTES, type CopiedFile } from '@synkti/core/tasks/inspection/blocks';
+import type { End } from '@synkti/core/tasks/inspection/frames';
+import { type Aliases, namesOf } from '@synkti/core/tasks/inspection/paths';
+import type { Question } from '@synkti/core/tasks/inspection/protocol';
+import { pathProblem } from '@synkti/core/tasks/queue/fields';
+import { toRaw } from '@synkti/core/tasks/queue/files/file-names';
+import { checkpointPathOf, outputPathOf } from '@synkti/core/tasks/queue/files/task-folders';
+import { several } from '@synkti/core/text/format';
+import { MIB, SECOND_MS } from '@synkti/core/units';
+import { isGone } from '../files/open-folder.ts';
+import type { Answer } from './answer.ts';
+import type { InspectedExecution, StartedExecution } from './subject.ts';
+import { type FoundFile, LEADS_OUTSIDE, type TaskTree, TreeWalk, whyUnreadable } from './tree.ts';
 
 interface SentFile extends CopiedFile {
   /** While the file has this stamp, it is not read again. */

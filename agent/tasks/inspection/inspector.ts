@@ -1,11 +1,11 @@
 /** Finds the requests for this node, and answers each for as long as its client waits: see core/tasks/inspection/protocol.ts. */
 import { randomUUID } from 'node:crypto';
-import { pause } from '../../../aws/pause.js';
-import type { Store } from '../../../aws/store.js';
-import type { Transfer } from '../../../aws/transfer.js';
-import type { CloudResult } from '../../../core/cloud/calls.js';
-import { type CopiedFile, MAX_COPY_TEXT, parseCopy } from '../../../core/tasks/inspection/blocks.js';
-import type { End } from '../../../core/tasks/inspection/frames.js';
+import { pause } from '@synkti/aws/pause';
+import type { Store } from '@synkti/aws/store';
+import type { Transfer } from '@synkti/aws/transfer';
+import type { CloudResult } from '@synkti/core/cloud/calls';
+import { type CopiedFile, MAX_COPY_TEXT, parseCopy } from '@synkti/core/tasks/inspection/blocks';
+import type { End } from '@synkti/core/tasks/inspection/frames';
 import {
   bellKey,
   bellPauseMs,
@@ -16,15 +16,15 @@ import {
   parseRequest,
   type Request,
   requestPrefix,
-} from '../../../core/tasks/inspection/protocol.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { SECOND_MS } from '../../../core/units.js';
-import type { Log } from '../../base/log.js';
-import { Answer, type AnswerOptions } from './answer.js';
-import { answerCommand } from './command.js';
-import { FileSender } from './files.js';
-import { answerLog } from './log.js';
-import { InspectedExecution } from './subject.js';
+} from '@synkti/core/tasks/inspection/protocol';
+import { messageOf } from '@synkti/core/text/error-message';
+import { SECOND_MS } from '@synkti/core/units';
+import type { Log } from '../../base/log.ts';
+import { Answer, type AnswerOptions } from './answer.ts';
+import { answerCommand } from './command.ts';
+import { FileSender } from './files.ts';
+import { answerLog } from './log.ts';
+import { InspectedExecution } from './subject.ts';
 
 interface InspectorOptions extends AnswerOptions {
   readonly nodeId: string;

@@ -1,11 +1,11 @@
 /** Sends a task's log as it grows. */
-import { pause } from '../../../aws/pause.js';
-import type { End } from '../../../core/tasks/inspection/frames.js';
-import type { Question } from '../../../core/tasks/inspection/protocol.js';
-import { MIB } from '../../../core/units.js';
-import { readAfter, readRecent } from '../../drivers/log-file.js';
-import type { Answer } from './answer.js';
-import type { InspectedExecution, StartedExecution } from './subject.js';
+import { pause } from '@synkti/aws/pause';
+import type { End } from '@synkti/core/tasks/inspection/frames';
+import type { Question } from '@synkti/core/tasks/inspection/protocol';
+import { MIB } from '@synkti/core/units';
+import { readAfter, readRecent } from '../../drivers/log-file.ts';
+import type { Answer } from './answer.ts';
+import type { InspectedExecution, StartedExecution } from './subject.ts';
 
 /** How often the log is read. Each read that finds output costs a request, and users follow a log for hours. */
 const POLL_MS = 750;

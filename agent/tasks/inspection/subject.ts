@@ -3,11 +3,11 @@
  */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { pause } from '../../../aws/pause.js';
-import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import { SECOND_MS } from '../../../core/units.js';
-import type { Notes } from '../output/notes.js';
-import type { Program } from '../program/program.js';
+import { pause } from '@synkti/aws/pause';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import { SECOND_MS } from '@synkti/core/units';
+import type { Notes } from '../output/notes.ts';
+import type { Program } from '../program/program.ts';
 
 export interface StartedExecution {
   readonly spec: TaskSpec;

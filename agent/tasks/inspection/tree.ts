@@ -4,9 +4,9 @@
  */
 import type { BigIntStats } from 'node:fs';
 import { type FileHandle, lstat, opendir, readlink } from 'node:fs/promises';
-import { MAX_LIVE_ENTRIES } from '../../../core/tasks/inspection/blocks.js';
-import { type Aliases, namesOf } from '../../../core/tasks/inspection/paths.js';
-import { plainName, storedName, storedNames } from '../../../core/tasks/queue/files/file-names.js';
+import { MAX_LIVE_ENTRIES } from '@synkti/core/tasks/inspection/blocks';
+import { type Aliases, namesOf } from '@synkti/core/tasks/inspection/paths';
+import { plainName, storedName, storedNames } from '@synkti/core/tasks/queue/files/file-names';
 import {
   describeFileError,
   isGone,
@@ -14,7 +14,7 @@ import {
   openRegularFile,
   PERMISSION,
   requirePermission,
-} from '../files/open-folder.js';
+} from '../files/open-folder.ts';
 
 export interface TaskTree {
   readonly workFolder: string;

@@ -7,7 +7,7 @@
  */
 import { type FileHandle, readdir, readlink } from 'node:fs/promises';
 import { join } from 'node:path';
-import { openRegularFile, type TaskView } from '../files/open-folder.js';
+import { openRegularFile, type TaskView } from '../files/open-folder.ts';
 
 export interface ModelFile {
   /** The name of the repository's folder. */

@@ -1,5 +1,5 @@
 /**
- * Answers a task's requests for model files, which tools/client/run/node/cached_models.py sends:
+ * Answers a task's requests for model files, which packages/node-scripts/run/cached_models.py sends:
  *
  *     <home>/.models/socket       only the task's user can connect to it
  *     <home>/.models/<SHA-256>    the task's own clone or copy, during a request
@@ -11,9 +11,9 @@ import { once } from 'node:events';
 import { chmod, chown, copyFile, mkdir, rm } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
-import { OpenFolder } from '../files/open-folder.js';
-import { type ModelFile, parseModelFile } from './hub-cache.js';
-import { tryClone } from './verified-copy.js';
+import { OpenFolder } from '../files/open-folder.ts';
+import { type ModelFile, parseModelFile } from './hub-cache.ts';
+import { tryClone } from './verified-copy.ts';
 
 const MAX_CONNECTIONS = 64;
 const MAX_REQUEST_LENGTH = 300;

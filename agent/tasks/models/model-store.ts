@@ -9,11 +9,11 @@
 import { existsSync } from 'node:fs';
 import { type FileHandle, mkdir, readdir, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { serialQueue } from '../../base/serial-queue.js';
-import { type DiskSpace, isLowOnSpace, readDiskSpace } from '../files/disk-space.js';
-import type { FolderCache } from '../inputs/folder-cache.js';
-import { MAX_FILES, type ModelFile } from './hub-cache.js';
-import { copyVerified } from './verified-copy.js';
+import { serialQueue } from '../../base/serial-queue.ts';
+import { type DiskSpace, isLowOnSpace, readDiskSpace } from '../files/disk-space.ts';
+import type { FolderCache } from '../inputs/folder-cache.ts';
+import { MAX_FILES, type ModelFile } from './hub-cache.ts';
+import { copyVerified } from './verified-copy.ts';
 
 /**
  * The share of the disk that all model files together may take. A task may need the room, but cannot get back what is

@@ -4,18 +4,18 @@
  * No problem here affects the task, which then only downloads the model itself.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { metadataOf } from '../../../core/tasks/queue/metadata.js';
-import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { MIB, SECOND_MS } from '../../../core/units.js';
-import type { Log } from '../../base/log.js';
-import { serialQueue } from '../../base/serial-queue.js';
-import type { FolderCache } from '../inputs/folder-cache.js';
-import { shortDigest } from '../versions/pin-store.js';
-import { listBlobs, MAX_FILES, type ModelFile, openBlob } from './hub-cache.js';
-import { answerModelRequests, copyForTask, type ModelRequests } from './model-requests.js';
-import { ModelStore } from './model-store.js';
-import { MAX_COPIED_BYTES } from './verified-copy.js';
+import { metadataOf } from '@synkti/core/tasks/queue/metadata';
+import { type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
+import { messageOf } from '@synkti/core/text/error-message';
+import { MIB, SECOND_MS } from '@synkti/core/units';
+import type { Log } from '../../base/log.ts';
+import { serialQueue } from '../../base/serial-queue.ts';
+import type { FolderCache } from '../inputs/folder-cache.ts';
+import { shortDigest } from '../versions/pin-store.ts';
+import { listBlobs, MAX_FILES, type ModelFile, openBlob } from './hub-cache.ts';
+import { answerModelRequests, copyForTask, type ModelRequests } from './model-requests.ts';
+import { ModelStore } from './model-store.ts';
+import { MAX_COPIED_BYTES } from './verified-copy.ts';
 
 interface SharedModelsOptions {
   readonly spec: TaskSpec;

@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto';
 import { constants } from 'node:fs';
 import { chmod, chown, copyFile, type FileHandle, open, rename } from 'node:fs/promises';
 import { join } from 'node:path';
-import { MIB } from '../../../core/units.js';
-import type { FillTarget } from '../inputs/folder-cache.js';
+import { MIB } from '@synkti/core/units';
+import type { FillTarget } from '../inputs/folder-cache.ts';
 
 const CHUNK_BYTES = MIB;
 /** Without clones, a task waits for each copy, which also takes room on the disk. */

@@ -1,7 +1,7 @@
 /** Recognizes the virtual environments that a program has built. They have thousands of files, and work only in their place. */
 import { readdirSync } from 'node:fs';
-import { joinRaw } from '../files/open-folder.js';
-import type { Skips } from '../files/scan.js';
+import { joinRaw } from '../files/open-folder.ts';
+import type { Skips } from '../files/scan.ts';
 
 /** venv, virtualenv, uv, and the packages that they install create these at the top of an environment. */
 const VENV_ENTRY = /^(pyvenv\.cfg|bin|etc|include|lib|lib64|man|share|CACHEDIR\.TAG|\.gitignore|\.lock)$/;

@@ -7,14 +7,14 @@
 import { constants } from 'node:fs';
 import { copyFile, lstat, mkdir } from 'node:fs/promises';
 import { join, relative } from 'node:path';
-import { fromRaw, toRaw } from '../../../core/tasks/queue/files/file-names.js';
-import { mapConcurrently } from '../bucket/requests.js';
-import type { Uploader } from '../bucket/upload.js';
-import { type FileInfo, toFileInfo, totalBytes } from '../files/file-info.js';
-import { joinRaw } from '../files/open-folder.js';
-import { childPath, type FolderScan, openTaskFolder, type Skips, scanFolder } from '../files/scan.js';
-import { findLinkedFile, type Mount } from './output-links.js';
-import { type ProgressOptions, withProgress } from './upload-progress.js';
+import { fromRaw, toRaw } from '@synkti/core/tasks/queue/files/file-names';
+import { mapConcurrently } from '../bucket/requests.ts';
+import type { Uploader } from '../bucket/upload.ts';
+import { type FileInfo, toFileInfo, totalBytes } from '../files/file-info.ts';
+import { joinRaw } from '../files/open-folder.ts';
+import { childPath, type FolderScan, openTaskFolder, type Skips, scanFolder } from '../files/scan.ts';
+import { findLinkedFile, type Mount } from './output-links.ts';
+import { type ProgressOptions, withProgress } from './upload-progress.ts';
 
 export interface FileSource extends Mount {
   /** The folder that contains all of the task's folders. Only the agent can replace it. */

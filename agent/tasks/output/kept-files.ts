@@ -1,9 +1,9 @@
 /** Uploads the files of an execution that no output has: see core/tasks/queue/files/kept-files.ts. */
 
 import { setMaxListeners } from 'node:events';
-import type { Transfer } from '../../../aws/transfer.js';
-import { MAX_FILES } from '../../../core/tasks/queue/checkpoints/manifest.js';
-import { storedName } from '../../../core/tasks/queue/files/file-names.js';
+import type { Transfer } from '@synkti/aws/transfer';
+import { MAX_FILES } from '@synkti/core/tasks/queue/checkpoints/manifest';
+import { storedName } from '@synkti/core/tasks/queue/files/file-names';
 import {
   KEPT_SUMMARY_MS,
   type KeptFiles,
@@ -15,19 +15,19 @@ import {
   OUTSIDE_FOLDERS,
   splitBySize,
   writeKeptFiles,
-} from '../../../core/tasks/queue/files/kept-files.js';
-import { listPaths } from '../../../core/tasks/queue/files/path-list.js';
-import { KEPT, keptKey, keptPrefix } from '../../../core/tasks/queue/keys.js';
-import { type Run, taskKey } from '../../../core/tasks/queue/task.js';
-import { hasPrivateContent, hasPrivateName, MAX_KEY_BYTES } from '../../../core/text/credentials.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { showBytes } from '../../../core/text/format.js';
-import { mapConcurrently, withDeadline } from '../bucket/requests.js';
-import type { Uploader } from '../bucket/upload.js';
-import { type FileInfo, totalBytes } from '../files/file-info.js';
-import { joinRaw, readRegularFile } from '../files/open-folder.js';
-import { childPath, type Skips } from '../files/scan.js';
-import { type FileList, type FileSource, FileUpload, listFiles } from './file-sets.js';
+} from '@synkti/core/tasks/queue/files/kept-files';
+import { listPaths } from '@synkti/core/tasks/queue/files/path-list';
+import { KEPT, keptKey, keptPrefix } from '@synkti/core/tasks/queue/keys';
+import { type Run, taskKey } from '@synkti/core/tasks/queue/task';
+import { hasPrivateContent, hasPrivateName, MAX_KEY_BYTES } from '@synkti/core/text/credentials';
+import { messageOf } from '@synkti/core/text/error-message';
+import { showBytes } from '@synkti/core/text/format';
+import { mapConcurrently, withDeadline } from '../bucket/requests.ts';
+import type { Uploader } from '../bucket/upload.ts';
+import { type FileInfo, totalBytes } from '../files/file-info.ts';
+import { joinRaw, readRegularFile } from '../files/open-folder.ts';
+import { childPath, type Skips } from '../files/scan.ts';
+import { type FileList, type FileSource, FileUpload, listFiles } from './file-sets.ts';
 
 interface KeeperOptions {
   readonly spec: Run;

@@ -1,13 +1,13 @@
 /** Copies the end of a running task's log to the bucket whenever it has changed: see core/tasks/queue/reports/live-log.ts. */
-import type { Transfer } from '../../../aws/transfer.js';
-import { liveLogKey } from '../../../core/tasks/queue/keys.js';
-import { LIVE_LOG_BYTES, liveLogDelayMs, liveLogHeader } from '../../../core/tasks/queue/reports/live-log.js';
-import { type Run, taskKey } from '../../../core/tasks/queue/task.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { SECOND_MS } from '../../../core/units.js';
-import type { Log } from '../../base/log.js';
-import { readRecent } from '../../drivers/log-file.js';
-import { withDeadline } from '../bucket/requests.js';
+import type { Transfer } from '@synkti/aws/transfer';
+import { liveLogKey } from '@synkti/core/tasks/queue/keys';
+import { LIVE_LOG_BYTES, liveLogDelayMs, liveLogHeader } from '@synkti/core/tasks/queue/reports/live-log';
+import { type Run, taskKey } from '@synkti/core/tasks/queue/task';
+import { messageOf } from '@synkti/core/text/error-message';
+import { SECOND_MS } from '@synkti/core/units';
+import type { Log } from '../../base/log.ts';
+import { readRecent } from '../../drivers/log-file.ts';
+import { withDeadline } from '../bucket/requests.ts';
 
 export interface LiveLogOptions {
   readonly spec: Run;

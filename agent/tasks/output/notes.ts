@@ -1,13 +1,13 @@
 /** Stores the notes of an execution in the bucket as they arise: see core/tasks/queue/reports/notes.ts. */
-import { notesKey } from '../../../core/tasks/queue/keys.js';
-import { withCommand, withNote, writeNotes } from '../../../core/tasks/queue/reports/notes.js';
-import { taskKey } from '../../../core/tasks/queue/task.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { SecretMask } from '../../../core/text/secret-mask.js';
-import { SECOND_MS } from '../../../core/units.js';
-import { serialQueue } from '../../base/serial-queue.js';
-import { withDeadline } from '../bucket/requests.js';
-import type { LiveLogOptions } from './live-log.js';
+import { notesKey } from '@synkti/core/tasks/queue/keys';
+import { withCommand, withNote, writeNotes } from '@synkti/core/tasks/queue/reports/notes';
+import { taskKey } from '@synkti/core/tasks/queue/task';
+import { messageOf } from '@synkti/core/text/error-message';
+import { SecretMask } from '@synkti/core/text/secret-mask';
+import { SECOND_MS } from '@synkti/core/units';
+import { serialQueue } from '../../base/serial-queue.ts';
+import { withDeadline } from '../bucket/requests.ts';
+import type { LiveLogOptions } from './live-log.ts';
 
 /** The timeout of an upload. It is short, because the end of a task waits for its notes. */
 const UPLOAD_TIMEOUT_MS = 5 * SECOND_MS;

@@ -1,6 +1,6 @@
 /** Tells the worker how the upload of an output went. */
-import type { ExecutionId, WorkerEvent } from '../../../core/tasks/worker/port.js';
-import type { saveOutput } from './output.js';
+import type { ExecutionId, WorkerEvent } from '@synkti/core/tasks/worker/port';
+import type { saveOutput } from './output.ts';
 
 export function outputEvent(result: Awaited<ReturnType<typeof saveOutput>>, id: ExecutionId): WorkerEvent {
   if (!result.ok)

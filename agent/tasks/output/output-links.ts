@@ -4,10 +4,10 @@
  */
 import { lstatSync, readlinkSync } from 'node:fs';
 import { posix, relative } from 'node:path';
-import { isAtOrBelow, toRaw } from '../../../core/tasks/queue/files/file-names.js';
-import type { LinkedFile } from '../files/links.js';
-import { joinRaw } from '../files/open-folder.js';
-import { childPath } from '../files/scan.js';
+import { isAtOrBelow, toRaw } from '@synkti/core/tasks/queue/files/file-names';
+import type { LinkedFile } from '../files/links.ts';
+import { joinRaw } from '../files/open-folder.ts';
+import { childPath } from '../files/scan.ts';
 
 /** A folder into which links may lead, and the path at which the task sees it. */
 export interface Mount {

@@ -1,18 +1,18 @@
 /** Uploads the output folder of a task that has ended: all of its files, or the task fails. */
 
 import { createHash } from 'node:crypto';
-import { classify } from '../../../aws/errors.js';
-import { isTemporary } from '../../../aws/retry.js';
-import { failure, type Result, success } from '../../../core/result.js';
-import { findCredentials, isCredentialFile } from '../../../core/tasks/queue/files/credential-files.js';
-import type { PathList } from '../../../core/tasks/queue/files/path-list.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { countText } from '../../../core/text/format.js';
-import { FileChanged } from '../bucket/upload.js';
-import { type FileInfo, NS_PER_MS } from '../files/file-info.js';
-import { joinRaw, openRegularFile } from '../files/open-folder.js';
-import { quote, scanFolder } from '../files/scan.js';
-import { type FileSource, FileUpload, listFiles, UnreadableFolder, type UploadOptions } from './file-sets.js';
+import { classify } from '@synkti/aws/errors';
+import { isTemporary } from '@synkti/aws/retry';
+import { failure, type Result, success } from '@synkti/core/result';
+import { findCredentials, isCredentialFile } from '@synkti/core/tasks/queue/files/credential-files';
+import type { PathList } from '@synkti/core/tasks/queue/files/path-list';
+import { messageOf } from '@synkti/core/text/error-message';
+import { countText } from '@synkti/core/text/format';
+import { FileChanged } from '../bucket/upload.ts';
+import { type FileInfo, NS_PER_MS } from '../files/file-info.ts';
+import { joinRaw, openRegularFile } from '../files/open-folder.ts';
+import { quote, scanFolder } from '../files/scan.ts';
+import { type FileSource, FileUpload, listFiles, UnreadableFolder, type UploadOptions } from './file-sets.ts';
 
 interface OutputOptions extends FileSource, UploadOptions {
   readonly providedFiles?: ProvidedFiles;

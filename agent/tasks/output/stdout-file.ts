@@ -8,14 +8,14 @@
 import { constants, existsSync, fstatSync, readSync, writeFileSync } from 'node:fs';
 import { type FileHandle, open, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { STDOUT, STDOUT_UNCHECKED } from '../../../core/tasks/queue/files/run-layout.js';
-import { stdoutKey } from '../../../core/tasks/queue/keys.js';
-import { KEPT_LOG_BYTES } from '../../../core/tasks/queue/reports/live-log.js';
-import type { Run } from '../../../core/tasks/queue/task.js';
-import { MIB } from '../../../core/units.js';
-import type { Uploader } from '../bucket/upload.js';
-import { toFileInfo } from '../files/file-info.js';
-import { openRegularFile } from '../files/open-folder.js';
+import { STDOUT, STDOUT_UNCHECKED } from '@synkti/core/tasks/queue/files/run-layout';
+import { stdoutKey } from '@synkti/core/tasks/queue/keys';
+import { KEPT_LOG_BYTES } from '@synkti/core/tasks/queue/reports/live-log';
+import type { Run } from '@synkti/core/tasks/queue/task';
+import { MIB } from '@synkti/core/units';
+import type { Uploader } from '../bucket/upload.ts';
+import { toFileInfo } from '../files/file-info.ts';
+import { openRegularFile } from '../files/open-folder.ts';
 
 interface Folders {
   readonly workFolder: string;
@@ -58,7 +58,7 @@ export class StdoutFile {
     this.#readBytes = fromStart ? 0 : (await this.#reader.stat()).size;
   }
 
-  /** Appends the output of a container. A process has the file as its stdout: see tools/client/run/node/start.sh. */
+  /** Appends the output of a container. A process has the file as its stdout: see packages/node-scripts/run/start.sh. */
   append(bytes: Buffer): void {
     writeFileSync(this.#writer?.fd ?? -1, bytes);
   }

@@ -2,11 +2,11 @@
  * Finds the results that contain the absolute path of the working folder, as MLflow's database does. That path leads
  * nowhere once the results are downloaded.
  */
-import { listPaths, pathsText } from '../../../core/tasks/queue/files/path-list.js';
-import { statePathOf } from '../../../core/tasks/queue/files/result-layers.js';
-import { MIB, SECOND_MS } from '../../../core/units.js';
-import type { FileInfo } from '../files/file-info.js';
-import { joinRaw, openRegularFile } from '../files/open-folder.js';
+import { listPaths, pathsText } from '@synkti/core/tasks/queue/files/path-list';
+import { statePathOf } from '@synkti/core/tasks/queue/files/result-layers';
+import { MIB, SECOND_MS } from '@synkti/core/units';
+import type { FileInfo } from '../files/file-info.ts';
+import { joinRaw, openRegularFile } from '../files/open-folder.ts';
 
 /** The time limit of the search, which starts with the smallest files. The end of a task waits for it. */
 const MAX_SEARCH_MS = 2 * SECOND_MS;

@@ -1,9 +1,9 @@
 /** Tells a user who follows a task how far the upload of its files has come, because the task still counts as running. */
-import { stepKey } from '../../../core/tasks/queue/keys.js';
-import type { Run } from '../../../core/tasks/queue/task.js';
-import { countText, showBytes } from '../../../core/text/format.js';
-import { SECOND_MS } from '../../../core/units.js';
-import type { Uploader } from '../bucket/upload.js';
+import { stepKey } from '@synkti/core/tasks/queue/keys';
+import type { Run } from '@synkti/core/tasks/queue/task';
+import { countText, showBytes } from '@synkti/core/text/format';
+import { SECOND_MS } from '@synkti/core/units';
+import type { Uploader } from '../bucket/upload.ts';
 
 export const PROGRESS_MS = 5 * SECOND_MS;
 

@@ -1,14 +1,14 @@
 /** Stores the log of a program that has ended. The lease has its last lines, and a longer log gets an object. */
-import { isProjectTask } from '../../../core/tasks/queue/files/task-folders.js';
-import { liveLogKey, logKey, streamsKey } from '../../../core/tasks/queue/keys.js';
-import { KEPT_LOG_BYTES } from '../../../core/tasks/queue/reports/live-log.js';
-import { hasStdoutFile } from '../../../core/tasks/queue/reports/streams.js';
-import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { MIB, MINUTE_MS, SECOND_MS } from '../../../core/units.js';
-import { plainBytes, readOutput, readRecent, readTail } from '../../drivers/log-file.js';
-import { withDeadline } from '../bucket/requests.js';
-import { type LiveLogOptions, readLiveCopy } from './live-log.js';
+import { isProjectTask } from '@synkti/core/tasks/queue/files/task-folders';
+import { liveLogKey, logKey, streamsKey } from '@synkti/core/tasks/queue/keys';
+import { KEPT_LOG_BYTES } from '@synkti/core/tasks/queue/reports/live-log';
+import { hasStdoutFile } from '@synkti/core/tasks/queue/reports/streams';
+import { type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
+import { messageOf } from '@synkti/core/text/error-message';
+import { MIB, MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { plainBytes, readOutput, readRecent, readTail } from '../../drivers/log-file.ts';
+import { withDeadline } from '../bucket/requests.ts';
+import { type LiveLogOptions, readLiveCopy } from './live-log.ts';
 
 /** The timeout for the upload of a short log, for which the end of a task waits. */
 const SHORT_LOG_TIMEOUT_MS = 5 * SECOND_MS;

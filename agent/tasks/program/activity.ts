@@ -1,9 +1,9 @@
 /** Takes the samples from which the worker tells whether a task is idle: see core/tasks/worker/running/activity.ts. */
 import { statSync } from 'node:fs';
-import type { ActivitySample } from '../../../core/tasks/worker/running/activity.js';
-import { SECOND_MS } from '../../../core/units.js';
-import { plainBytes, readAfter } from '../../drivers/log-file.js';
-import type { Program } from './program.js';
+import type { ActivitySample } from '@synkti/core/tasks/worker/running/activity';
+import { SECOND_MS } from '@synkti/core/units';
+import { plainBytes, readAfter } from '../../drivers/log-file.ts';
+import type { Program } from './program.ts';
 
 /** The lines that the agent adds to a log, such as the one about a missed checkpoint. */
 const AGENT_LINES = /^(synkti: .*\n)+$/;

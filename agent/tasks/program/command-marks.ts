@@ -5,7 +5,7 @@
  * shows it to all users. Unlike a process group or a variable, it also stays with a daemon.
  */
 import { randomInt } from 'node:crypto';
-import { hasExited, processIds, processStat, readProcFile } from '../../drivers/process-group.js';
+import { hasExited, processIds, processStat, readProcFile } from '../../drivers/process-group.ts';
 
 /**
  * Sets the mark, and runs the command. It also makes the command the first that the kernel ends for a lack of memory,

@@ -4,13 +4,13 @@
  */
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { End } from '../../../core/tasks/inspection/frames.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { SECOND_MS } from '../../../core/units.js';
-import { CommandMark } from './command-marks.js';
-import type { LaunchedCommand, Launcher } from './launchers.js';
-import { SIGKILL_EXIT_CODE, withRoomForCommand } from './out-of-memory.js';
-import type { OnOutput } from './streams.js';
+import type { End } from '@synkti/core/tasks/inspection/frames';
+import { messageOf } from '@synkti/core/text/error-message';
+import { SECOND_MS } from '@synkti/core/units';
+import { CommandMark } from './command-marks.ts';
+import type { LaunchedCommand, Launcher } from './launchers.ts';
+import { SIGKILL_EXIT_CODE, withRoomForCommand } from './out-of-memory.ts';
+import type { OnOutput } from './streams.ts';
 
 const MAX_COMMANDS = 8;
 const KILL_PAUSE_MS = 20;

@@ -1,6 +1,6 @@
 /** Sums up the samples of a task's GPUs. The driver measures whole GPUs, so those of a shared one include other tasks. */
-import { type GpuUsage, MAX_GPU_MODEL } from '../../../core/tasks/queue/reports/attempt-extras.js';
-import type { GpuSample } from '../../machine/gpu-samples.js';
+import { type GpuUsage, MAX_GPU_MODEL } from '@synkti/core/tasks/queue/reports/attempt-extras';
+import type { GpuSample } from '../../machine/gpu-samples.ts';
 
 export class GpuMeter {
   readonly #devices: readonly number[];

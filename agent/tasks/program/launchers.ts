@@ -3,12 +3,12 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync } from 'node:fs';
 import { finished } from 'node:stream/promises';
-import { MAX_COMMAND_MS } from '../../../core/tasks/inspection/protocol.js';
-import type { DockerEngine } from '../../drivers/docker-engine.js';
-import type { Invocation } from '../../drivers/privileges.js';
-import { sendSignal, signalNumber } from '../../drivers/process-group.js';
-import type { SignalTarget } from '../../drivers/program-signals.js';
-import { type OnOutput, openPipes, STREAMS } from './streams.js';
+import { MAX_COMMAND_MS } from '@synkti/core/tasks/inspection/protocol';
+import type { DockerEngine } from '../../drivers/docker-engine.ts';
+import type { Invocation } from '../../drivers/privileges.ts';
+import { sendSignal, signalNumber } from '../../drivers/process-group.ts';
+import type { SignalTarget } from '../../drivers/program-signals.ts';
+import { type OnOutput, openPipes, STREAMS } from './streams.ts';
 
 export interface LaunchedCommand {
   /** Resolves with the exit code. It rejects if the command could not start, or was lost. */

@@ -1,6 +1,6 @@
 /** Explains why a script with Windows line ends cannot start. Linux would report that the script does not exist. */
 import { resolve } from 'node:path';
-import { readRegularFile } from '../files/open-folder.js';
+import { readRegularFile } from '../files/open-folder.ts';
 
 /** Linux reads no more of a script's first line (BINPRM_BUF_SIZE). */
 const MAX_FIRST_LINE = 256;

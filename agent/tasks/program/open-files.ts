@@ -4,10 +4,10 @@
  */
 
 import { constants, lstatSync, statSync } from 'node:fs';
-import { OPEN_MODES, type OpenMode } from '../../../core/tasks/unfinished-files.js';
-import { listProcFolder, readProcFile } from '../../drivers/process-group.js';
-import type { SignalTarget } from '../../drivers/program-signals.js';
-import { identityOf, toFileInfo } from '../files/file-info.js';
+import { OPEN_MODES, type OpenMode } from '@synkti/core/tasks/unfinished-files';
+import { listProcFolder, readProcFile } from '../../drivers/process-group.ts';
+import type { SignalTarget } from '../../drivers/program-signals.ts';
+import { identityOf, toFileInfo } from '../files/file-info.ts';
 
 /** The descriptors are read without yielding, so their number is limited. */
 const MAX_DESCRIPTORS = 10_000;

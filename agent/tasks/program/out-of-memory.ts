@@ -6,13 +6,13 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
-import { furthestAbove, type MemoryUse, outOfMemoryScore } from '../../../core/tasks/memory-scores.js';
-import type { Findings } from '../../../core/tasks/queue/reports/tail-facts.js';
-import { showBytes } from '../../../core/text/format.js';
-import { MIB, SECOND_MS } from '../../../core/units.js';
-import { hasExited, processStat } from '../../drivers/process-group.js';
-import { asUser, runCommand } from './task-users.js';
-import type { MemorySample } from './usage.js';
+import { furthestAbove, type MemoryUse, outOfMemoryScore } from '@synkti/core/tasks/memory-scores';
+import type { Findings } from '@synkti/core/tasks/queue/reports/tail-facts';
+import { showBytes } from '@synkti/core/text/format';
+import { MIB, SECOND_MS } from '@synkti/core/units';
+import { hasExited, processStat } from '../../drivers/process-group.ts';
+import { asUser, runCommand } from './task-users.ts';
+import type { MemorySample } from './usage.ts';
 
 interface ExitStatus extends Findings {
   readonly exitCode: number | null;

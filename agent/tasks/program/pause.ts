@@ -8,10 +8,10 @@
 import { spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SECOND_MS } from '../../../core/units.js';
-import { parseStat, processStat } from '../../drivers/process-group.js';
-import type { SignalTarget } from '../../drivers/program-signals.js';
-import { type OpenFiles, watchOpenFiles } from './open-files.js';
+import { SECOND_MS } from '@synkti/core/units';
+import { parseStat, processStat } from '../../drivers/process-group.ts';
+import type { SignalTarget } from '../../drivers/program-signals.ts';
+import { type OpenFiles, watchOpenFiles } from './open-files.ts';
 
 /** What a snapshot needs from a running program. */
 export interface Writers {

@@ -5,23 +5,23 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, fchmodSync, fchownSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { failure, type Result, success } from '../../../core/result.js';
-import type { Findings } from '../../../core/tasks/queue/reports/tail-facts.js';
-import { type LogFile, openTaskLogFile } from '../../drivers/log-file.js';
-import { type Environment, type Invocation, loginVariables, withoutPrivileges } from '../../drivers/privileges.js';
-import { isGroupRunning, sendSignal, workloadPidFile } from '../../drivers/process-group.js';
-import { ProgramSignals, processGroupTarget, type SignalTarget } from '../../drivers/program-signals.js';
-import { isCommandProcess } from './command-marks.js';
-import { Commands } from './commands.js';
-import { processLauncher } from './launchers.js';
-import { lineEndProblem } from './line-ends.js';
-import { MemoryWatch } from './out-of-memory.js';
-import { type Writers, withPauses } from './pause.js';
-import { findResumingSessions } from './r-sessions.js';
-import { type CommandWrapper, isRunnable } from './stable-paths.js';
-import { type OutputSink, openPipes, readPipes } from './streams.js';
-import { asUser, killUserProcesses, processesOfUser } from './task-users.js';
-import { meterUsage, type UsageMeter } from './usage.js';
+import { failure, type Result, success } from '@synkti/core/result';
+import type { Findings } from '@synkti/core/tasks/queue/reports/tail-facts';
+import { type LogFile, openTaskLogFile } from '../../drivers/log-file.ts';
+import { type Environment, type Invocation, loginVariables, withoutPrivileges } from '../../drivers/privileges.ts';
+import { isGroupRunning, sendSignal, workloadPidFile } from '../../drivers/process-group.ts';
+import { ProgramSignals, processGroupTarget, type SignalTarget } from '../../drivers/program-signals.ts';
+import { isCommandProcess } from './command-marks.ts';
+import { Commands } from './commands.ts';
+import { processLauncher } from './launchers.ts';
+import { lineEndProblem } from './line-ends.ts';
+import { MemoryWatch } from './out-of-memory.ts';
+import { type Writers, withPauses } from './pause.ts';
+import { findResumingSessions } from './r-sessions.ts';
+import { type CommandWrapper, isRunnable } from './stable-paths.ts';
+import { type OutputSink, openPipes, readPipes } from './streams.ts';
+import { asUser, killUserProcesses, processesOfUser } from './task-users.ts';
+import { meterUsage, type UsageMeter } from './usage.ts';
 
 /** A task's program, which is either a process group or a container. */
 export interface Program {

@@ -1,13 +1,13 @@
 /** Reads the code of a task's R processes, from which core/stop/r-code.ts decides whether they get SIGUSR1. */
 import { readlinkSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { ancestorsOf } from '../../../core/stop/process-tree.js';
-import { decodeArguments, expectsSignal, mainScript, mentionedScripts } from '../../../core/stop/r-code.js';
-import type { LiveProcess, Processes } from '../../../core/stop/state.js';
-import { MIB } from '../../../core/units.js';
-import { processOwner } from '../../drivers/exit-status.js';
-import { readProcFile } from '../../drivers/process-group.js';
-import { readRegularFile, type TaskView } from '../files/open-folder.js';
+import { ancestorsOf } from '@synkti/core/stop/process-tree';
+import { decodeArguments, expectsSignal, mainScript, mentionedScripts } from '@synkti/core/stop/r-code';
+import type { LiveProcess, Processes } from '@synkti/core/stop/state';
+import { MIB } from '@synkti/core/units';
+import { processOwner } from '../../drivers/exit-status.ts';
+import { readProcFile } from '../../drivers/process-group.ts';
+import { readRegularFile, type TaskView } from '../files/open-folder.ts';
 
 /** These limits keep a task from using up the time of a drain. */
 const MAX_FILES = 64;

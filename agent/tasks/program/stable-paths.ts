@@ -17,7 +17,7 @@ import { accessSync, constants, statSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { delimiter, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { runCommand } from './task-users.js';
+import { runCommand } from './task-users.ts';
 
 export const runningDir = (stateDir: string): string => join(stateDir, 'running');
 

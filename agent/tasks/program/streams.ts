@@ -6,11 +6,11 @@ import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
-import { success } from '../../../core/result.js';
-import { DEFAULT_TIMEOUT_MS, type DockerResult } from '../../drivers/docker-call.js';
-import type { DockerEngine } from '../../drivers/docker-engine.js';
-import { FrameDecoder } from '../../drivers/docker-streams.js';
-import { runCommand } from './task-users.js';
+import { success } from '@synkti/core/result';
+import { DEFAULT_TIMEOUT_MS, type DockerResult } from '../../drivers/docker-call.ts';
+import type { DockerEngine } from '../../drivers/docker-engine.ts';
+import { FrameDecoder } from '../../drivers/docker-streams.ts';
+import { runCommand } from './task-users.ts';
 
 export const STREAMS = ['stdout', 'stderr'] as const;
 export type OnOutput = (stream: (typeof STREAMS)[number], bytes: Buffer) => void;

@@ -7,11 +7,11 @@
  */
 import { spawn } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { invariant } from '../../../core/invariant.js';
-import { hash32 } from '../../../core/rng.js';
-import { SECOND_MS } from '../../../core/units.js';
-import { TASK_PRIVILEGES, userOptions } from '../../drivers/privileges.js';
-import { processIds, readProcFile, sendSignal } from '../../drivers/process-group.js';
+import { invariant } from '@synkti/core/invariant';
+import { hash32 } from '@synkti/core/rng';
+import { SECOND_MS } from '@synkti/core/units';
+import { TASK_PRIVILEGES, userOptions } from '../../drivers/privileges.ts';
+import { processIds, readProcFile, sendSignal } from '../../drivers/process-group.ts';
 
 const KILL_TIMEOUT_MS = 5 * SECOND_MS;
 const KILL_RETRY_MS = 50;

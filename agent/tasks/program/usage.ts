@@ -5,9 +5,9 @@
  * Linux closes two gaps between samples: it keeps the peak memory of each process, and it adds the CPU time of a child
  * to the parent that waits for it. What the processes do after the last sample is missed.
  */
-import type { Usage } from '../../../core/tasks/queue/task.js';
-import { SECOND_MS } from '../../../core/units.js';
-import { type ProcessStat, processIds, processStat, readProcFile } from '../../drivers/process-group.js';
+import type { Usage } from '@synkti/core/tasks/queue/task';
+import { SECOND_MS } from '@synkti/core/units';
+import { type ProcessStat, processIds, processStat, readProcFile } from '../../drivers/process-group.ts';
 
 /** Takes a sample, and returns the usage so far. Returns null if no process has been seen yet, as without /proc. */
 export type UsageMeter = () => Usage | null;

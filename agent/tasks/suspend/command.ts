@@ -1,7 +1,7 @@
 /** Runs the helper programs of a task with `suspend`: tar, CRIU, and small shell scripts. */
 import { spawn } from 'node:child_process';
-import { MIB } from '../../../core/units.js';
-import { sendSignal } from '../../drivers/process-group.js';
+import { MIB } from '@synkti/core/units';
+import { sendSignal } from '../../drivers/process-group.ts';
 
 export interface CommandOptions {
   readonly cwd?: string;

@@ -5,10 +5,10 @@
 import { randomBytes, randomInt } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer, get } from 'node:http';
-import { CREDENTIALS_PORTS, type CredentialsAddress } from '../../../core/tasks/suspend/facts.js';
-import type { Access } from '../../roles/access.js';
-import { CONTAINER_PATH, equalsInConstantTime, REQUEST_TIMEOUT_MS, refuse } from '../../roles/endpoint.js';
-import { LOOPBACK } from '../../roles/variables.js';
+import { CREDENTIALS_PORTS, type CredentialsAddress } from '@synkti/core/tasks/suspend/facts';
+import type { Access } from '../../roles/access.ts';
+import { CONTAINER_PATH, equalsInConstantTime, REQUEST_TIMEOUT_MS, refuse } from '../../roles/endpoint.ts';
+import { LOOPBACK } from '../../roles/variables.ts';
 
 export interface CredentialsRelay {
   /** Null if tasks have no role. */

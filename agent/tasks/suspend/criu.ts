@@ -4,11 +4,11 @@
  */
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { explainCriuError } from '../../../core/tasks/suspend/criu-errors.js';
-import type { ProcessFacts } from '../../../core/tasks/suspend/facts.js';
-import { CommandError, capture, criuErrorIn } from './command.js';
-import { MEMORY_FOLDER } from './files.js';
-import { CAPABILITY, ROOT_PID, type Sandbox, type SandboxConfig, VISIBLE_CRIU, VISIBLE_HOME } from './sandbox.js';
+import { explainCriuError } from '@synkti/core/tasks/suspend/criu-errors';
+import type { ProcessFacts } from '@synkti/core/tasks/suspend/facts';
+import { CommandError, capture, criuErrorIn } from './command.ts';
+import { MEMORY_FOLDER } from './files.ts';
+import { CAPABILITY, ROOT_PID, type Sandbox, type SandboxConfig, VISIBLE_CRIU, VISIBLE_HOME } from './sandbox.ts';
 
 const MEMORY = `${VISIBLE_HOME}/${MEMORY_FOLDER}`;
 const LAST_PID_FILE = '/proc/sys/kernel/ns_last_pid';

@@ -17,10 +17,10 @@
  */
 import { chmod, chown, lstat, mkdir, rename, rm, statfs } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { MIB } from '../../../core/units.js';
-import { changeOwner, removalCommand, runCommand } from '../program/task-users.js';
-import { capture } from './command.js';
-import { asTask, type SandboxConfig } from './sandbox.js';
+import { MIB } from '@synkti/core/units';
+import { changeOwner, removalCommand, runCommand } from '../program/task-users.ts';
+import { capture } from './command.ts';
+import { asTask, type SandboxConfig } from './sandbox.ts';
 
 const SAVED = 'work tmp var-tmp shm exit python';
 export const IMAGE_FOLDER = 'image';

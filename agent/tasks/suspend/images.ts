@@ -1,24 +1,24 @@
 /** Saves the images of a running task: it dumps the program, and uploads the result as an ordinary checkpoint. */
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { CheckpointRef } from '../../../core/tasks/queue/task.js';
+import type { CheckpointRef } from '@synkti/core/tasks/queue/task';
 import {
   type ImageFacts,
   MAX_FACTS_BYTES,
   type ProcessFacts,
   parseImageFacts,
   writeImageFacts,
-} from '../../../core/tasks/suspend/facts.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { showBytes } from '../../../core/text/format.js';
-import { serialQueue } from '../../base/serial-queue.js';
-import type { Checkpoints } from '../checkpoint/checkpoint.js';
-import { blocked, type SaveResult } from '../checkpoint/save-result.js';
-import type { Saver } from '../checkpoint/saver.js';
-import { readDiskSpace } from '../files/disk-space.js';
-import { describeFileError, readRegularFile } from '../files/open-folder.js';
-import { IMAGE_FOLDER, type TaskFiles } from './files.js';
-import type { SuspendableProcess } from './process.js';
+} from '@synkti/core/tasks/suspend/facts';
+import { messageOf } from '@synkti/core/text/error-message';
+import { showBytes } from '@synkti/core/text/format';
+import { serialQueue } from '../../base/serial-queue.ts';
+import type { Checkpoints } from '../checkpoint/checkpoint.ts';
+import { blocked, type SaveResult } from '../checkpoint/save-result.ts';
+import type { Saver } from '../checkpoint/saver.ts';
+import { readDiskSpace } from '../files/disk-space.ts';
+import { describeFileError, readRegularFile } from '../files/open-folder.ts';
+import { IMAGE_FOLDER, type TaskFiles } from './files.ts';
+import type { SuspendableProcess } from './process.ts';
 
 const FACTS_FILE = `${IMAGE_FOLDER}/facts.json`;
 

@@ -2,12 +2,12 @@
 import { createHash } from 'node:crypto';
 import { readFileSync, readlinkSync, realpathSync } from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
-import { sumOf } from '../../../core/sum.js';
-import { countConnections } from '../../../core/tasks/suspend/connections.js';
-import type { OutsideFile } from '../../../core/tasks/suspend/facts.js';
-import { MIB } from '../../../core/units.js';
-import { listProcFolder, readProcFile } from '../../drivers/process-group.js';
-import { openRegularFile } from '../files/open-folder.js';
+import { sumOf } from '@synkti/core/sum';
+import { countConnections } from '@synkti/core/tasks/suspend/connections';
+import type { OutsideFile } from '@synkti/core/tasks/suspend/facts';
+import { MIB } from '@synkti/core/units';
+import { listProcFolder, readProcFile } from '../../drivers/process-group.ts';
+import { openRegularFile } from '../files/open-folder.ts';
 
 /** The image has these files itself, or they are not ordinary files. */
 const NOT_OUTSIDE = /^\/(srv\/task|tmp|var\/tmp|dev|proc|sys)\/|^\/etc\/(passwd|group)$| \(deleted\)$/;

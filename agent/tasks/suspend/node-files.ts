@@ -1,8 +1,8 @@
 /** Writes the parts of a task's home that no image has, because they belong to the node: see files.ts. */
 import { cp, mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { loginVariables } from '../../drivers/privileges.js';
-import { type SandboxConfig, VISIBLE_HOME } from './sandbox.js';
+import { loginVariables } from '../../drivers/privileges.ts';
+import { type SandboxConfig, VISIBLE_HOME } from './sandbox.ts';
 
 export const FENCING_TOKEN_FILE = `${VISIBLE_HOME}/node/fencing-token`;
 

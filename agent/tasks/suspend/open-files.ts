@@ -1,7 +1,7 @@
 /** Finds the open files and folders of a task that a move would disturb: see core/tasks/suspend/open-files.ts. */
 import { constants, readlinkSync, statfsSync, statSync } from 'node:fs';
-import type { LiveProcess, Processes } from '../../../core/stop/state.js';
-import type { FileIdentity, ListedFolder } from '../../../core/tasks/suspend/facts.js';
+import type { LiveProcess, Processes } from '@synkti/core/stop/state';
+import type { FileIdentity, ListedFolder } from '@synkti/core/tasks/suspend/facts';
 import {
   HEADER_BYTES,
   isHdf5,
@@ -9,12 +9,12 @@ import {
   listingState,
   remembersFolders,
   whyUnsavable,
-} from '../../../core/tasks/suspend/open-files.js';
-import { printable } from '../../../core/text/printable.js';
-import { listProcFolder, readProcFile } from '../../drivers/process-group.js';
-import { readRegularFile } from '../files/open-folder.js';
-import { capture } from './command.js';
-import { type Sandbox, VISIBLE_HOME } from './sandbox.js';
+} from '@synkti/core/tasks/suspend/open-files';
+import { printable } from '@synkti/core/text/printable';
+import { listProcFolder, readProcFile } from '../../drivers/process-group.ts';
+import { readRegularFile } from '../files/open-folder.ts';
+import { capture } from './command.ts';
+import { type Sandbox, VISIBLE_HOME } from './sandbox.ts';
 
 const XFS_MAGIC = 0x58465342;
 const MAX_SHOWN_PATH = 80;

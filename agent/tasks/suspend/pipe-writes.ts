@@ -5,19 +5,19 @@
 import { readlinkSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ancestorsOf } from '../../../core/stop/process-tree.js';
-import type { Processes } from '../../../core/stop/state.js';
+import { ancestorsOf } from '@synkti/core/stop/process-tree';
+import type { Processes } from '@synkti/core/stop/state';
 import {
   canStop,
   longWriteBytes,
   mayBeUnbuffered,
   mayHaveLostBytes,
   type ThreadSample,
-} from '../../../core/tasks/suspend/pipe-writes.js';
-import { SECOND_MS } from '../../../core/units.js';
-import { listProcFolder, parseStat, readProcFile, sendSignal } from '../../drivers/process-group.js';
-import { orEmpty } from './inspect.js';
-import { Obstacle } from './open-files.js';
+} from '@synkti/core/tasks/suspend/pipe-writes';
+import { SECOND_MS } from '@synkti/core/units';
+import { listProcFolder, parseStat, readProcFile, sendSignal } from '../../drivers/process-group.ts';
+import { orEmpty } from './inspect.ts';
+import { Obstacle } from './open-files.ts';
 
 const POLL_MS = 10;
 const MAX_WAIT_MS = SECOND_MS;

@@ -13,11 +13,11 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, realpathSync } from 'node:fs';
 import { uptime } from 'node:os';
-import type { Clocks } from '../../../core/tasks/suspend/facts.js';
-import { SECOND_MS } from '../../../core/units.js';
-import { userOptions } from '../../drivers/privileges.js';
-import { hasExited, processIds, processStat, sendSignal } from '../../drivers/process-group.js';
-import { firstError, MAX_ERROR_TEXT, SYSTEM_ENVIRONMENT } from './command.js';
+import type { Clocks } from '@synkti/core/tasks/suspend/facts';
+import { SECOND_MS } from '@synkti/core/units';
+import { userOptions } from '../../drivers/privileges.ts';
+import { hasExited, processIds, processStat, sendSignal } from '../../drivers/process-group.ts';
+import { firstError, MAX_ERROR_TEXT, SYSTEM_ENVIRONMENT } from './command.ts';
 
 /** Where the task sees its home. */
 export const VISIBLE_HOME = '/srv/task';

@@ -6,18 +6,18 @@ import { existsSync, readFileSync } from 'node:fs';
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { machine } from 'node:os';
 import { join } from 'node:path';
-import { cpuFingerprint, cpuGeneration } from '../../../core/hardware/cpu.js';
-import { failure, type Result, success } from '../../../core/result.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import { runningDir } from '../program/stable-paths.js';
-import { suspendUserOf } from '../program/task-users.js';
-import { SYSTEM_ENVIRONMENT } from './command.js';
-import { criuMessageOf } from './criu.js';
-import { TaskFiles } from './files.js';
-import { writeNodeFiles } from './node-files.js';
-import { SuspendableProcess } from './process.js';
-import type { SandboxConfig } from './sandbox.js';
+import { cpuFingerprint, cpuGeneration } from '@synkti/core/hardware/cpu';
+import { failure, type Result, success } from '@synkti/core/result';
+import { messageOf } from '@synkti/core/text/error-message';
+import { MINUTE_MS } from '@synkti/core/units';
+import { runningDir } from '../program/stable-paths.ts';
+import { suspendUserOf } from '../program/task-users.ts';
+import { SYSTEM_ENVIRONMENT } from './command.ts';
+import { criuMessageOf } from './criu.ts';
+import { TaskFiles } from './files.ts';
+import { writeNodeFiles } from './node-files.ts';
+import { SuspendableProcess } from './process.ts';
+import type { SandboxConfig } from './sandbox.ts';
 
 /** The means of a node that can suspend tasks. */
 export interface Suspension extends Pick<SandboxConfig, 'bundle'> {

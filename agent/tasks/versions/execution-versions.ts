@@ -6,21 +6,21 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { sourceOf } from '../../../core/tasks/queue/continuation/continuation.js';
-import { metadataOf } from '../../../core/tasks/queue/metadata.js';
-import type { Pins } from '../../../core/tasks/versions/pins.js';
-import { changedVersionsText, type Versions } from '../../../core/tasks/versions/versions.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { SECOND_MS } from '../../../core/units.js';
-import { serialQueue } from '../../base/serial-queue.js';
-import type { TaskImages } from '../inputs/images.js';
-import type { StartResult } from '../program/program.js';
-import { listInstalled } from './installed.js';
-import { listModels } from './models.js';
-import { PinStore, type PinTarget, shortDigest } from './pin-store.js';
-import { type PinnedImageOptions, startFromPinnedImage } from './pinned-image.js';
-import { providePinnedSetup, type SetupFolders } from './pinned-setup.js';
-import { type DownloadOptions, repeatDownload } from './repeated-download.js';
+import { sourceOf } from '@synkti/core/tasks/queue/continuation/continuation';
+import { metadataOf } from '@synkti/core/tasks/queue/metadata';
+import type { Pins } from '@synkti/core/tasks/versions/pins';
+import { changedVersionsText, type Versions } from '@synkti/core/tasks/versions/versions';
+import { messageOf } from '@synkti/core/text/error-message';
+import { SECOND_MS } from '@synkti/core/units';
+import { serialQueue } from '../../base/serial-queue.ts';
+import type { TaskImages } from '../inputs/images.ts';
+import type { StartResult } from '../program/program.ts';
+import { listInstalled } from './installed.ts';
+import { listModels } from './models.ts';
+import { PinStore, type PinTarget, shortDigest } from './pin-store.ts';
+import { type PinnedImageOptions, startFromPinnedImage } from './pinned-image.ts';
+import { providePinnedSetup, type SetupFolders } from './pinned-setup.ts';
+import { type DownloadOptions, repeatDownload } from './repeated-download.ts';
 
 export interface VersionsOptions extends DownloadOptions {
   readonly images: TaskImages;

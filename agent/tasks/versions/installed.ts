@@ -3,8 +3,8 @@
  * written these folders, so nothing here follows a link.
  */
 import { readdir } from 'node:fs/promises';
-import { CONDA_PREFIX, type Versions } from '../../../core/tasks/versions/versions.js';
-import { OpenFolder, readRegularFile } from '../files/open-folder.js';
+import { CONDA_PREFIX, type Versions } from '@synkti/core/tasks/versions/versions';
+import { OpenFolder, readRegularFile } from '../files/open-folder.ts';
 
 type PackageVersion = readonly [name: string, version: string];
 

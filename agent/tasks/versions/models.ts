@@ -6,8 +6,8 @@
  */
 import { readdir, realpath } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import type { Versions } from '../../../core/tasks/versions/versions.js';
-import { readRegularFile } from '../files/open-folder.js';
+import type { Versions } from '@synkti/core/tasks/versions/versions';
+import { readRegularFile } from '../files/open-folder.ts';
 
 const MAX_REPOSITORIES = 1_000;
 const MAX_BRANCHES = 10;

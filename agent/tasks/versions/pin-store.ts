@@ -1,9 +1,9 @@
 /** Reads and writes the pins of one execution's submission, and reports what it has used: see core/tasks/versions/pins.ts. */
 import { createHash } from 'node:crypto';
-import { classify, isConflict, isNotFound } from '../../../aws/errors.js';
-import { isTemporary } from '../../../aws/retry.js';
-import type { Transfer } from '../../../aws/transfer.js';
-import { type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
+import { classify, isConflict, isNotFound } from '@synkti/aws/errors';
+import { isTemporary } from '@synkti/aws/retry';
+import type { Transfer } from '@synkti/aws/transfer';
+import { type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
 import {
   MAX_PINS_TEXT,
   type Pins,
@@ -16,15 +16,15 @@ import {
   type Subject,
   usedVersionsKey,
   writeVersions,
-} from '../../../core/tasks/versions/pins.js';
+} from '@synkti/core/tasks/versions/pins';
 import {
   compareVersions,
   continuedVersionNotes,
   mixedVersionNotes,
   type Versions,
-} from '../../../core/tasks/versions/versions.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import type { Log } from '../../base/log.js';
+} from '@synkti/core/tasks/versions/versions';
+import { messageOf } from '@synkti/core/text/error-message';
+import type { Log } from '../../base/log.ts';
 
 /** Identifies the pins of one setup, one tag of an image, or one model. */
 export interface PinTarget {

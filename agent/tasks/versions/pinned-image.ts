@@ -1,13 +1,13 @@
 /** Starts a container from the image that its tag meant when the submission's first execution started. */
-import { failure, type Result, success } from '../../../core/result.js';
-import type { Pins } from '../../../core/tasks/versions/pins.js';
-import type { Versions } from '../../../core/tasks/versions/versions.js';
-import type { DockerEngine } from '../../drivers/docker-engine.js';
-import { IMAGE_IS_GONE } from '../../drivers/docker-images.js';
-import type { TaskImages } from '../inputs/images.js';
-import { startFailure } from '../program/container.js';
-import type { StartResult } from '../program/program.js';
-import type { PinStore, PinTarget } from './pin-store.js';
+import { failure, type Result, success } from '@synkti/core/result';
+import type { Pins } from '@synkti/core/tasks/versions/pins';
+import type { Versions } from '@synkti/core/tasks/versions/versions';
+import type { DockerEngine } from '../../drivers/docker-engine.ts';
+import { IMAGE_IS_GONE } from '../../drivers/docker-images.ts';
+import type { TaskImages } from '../inputs/images.ts';
+import { startFailure } from '../program/container.ts';
+import type { StartResult } from '../program/program.ts';
+import type { PinStore, PinTarget } from './pin-store.ts';
 
 export interface PinnedImageOptions {
   /** The image as the task names it. */

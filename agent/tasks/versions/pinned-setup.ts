@@ -1,22 +1,22 @@
 /**
  * Provides the cached folder of a setup with the versions that its submission has pinned. Only the installer of
- * `synkti run` can repeat an installation: see tools/client/run/node/pins.py.
+ * `synkti run` can repeat an installation: see packages/node-scripts/run/pins.py.
  *
  * The first execution chooses the versions. It takes over an installation that is recent or still current, or else installs
  * the newest versions. Nodes that start together all do that, and the first to store its pins wins.
  */
 import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { needsGpu } from '../../../core/sizes/gpus.js';
-import { taskNeed } from '../../../core/tasks/need.js';
-import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import { type Pins, parsePins, pinSetOf, writeVersions } from '../../../core/tasks/versions/pins.js';
-import { CONDA_PREFIX, compareVersions, type Versions } from '../../../core/tasks/versions/versions.js';
-import { DAY_MS } from '../../../core/units.js';
-import type { Fill, FillTarget } from '../inputs/folder-cache.js';
-import { INSTALLER_REPLY, type InstallerRequest, type SetupFill } from '../inputs/workdir.js';
-import { listInstalled } from './installed.js';
-import type { PinStore, PinTarget } from './pin-store.js';
+import { needsGpu } from '@synkti/core/sizes/gpus';
+import { taskNeed } from '@synkti/core/tasks/need';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import { type Pins, parsePins, pinSetOf, writeVersions } from '@synkti/core/tasks/versions/pins';
+import { CONDA_PREFIX, compareVersions, type Versions } from '@synkti/core/tasks/versions/versions';
+import { DAY_MS } from '@synkti/core/units';
+import type { Fill, FillTarget } from '../inputs/folder-cache.ts';
+import { INSTALLER_REPLY, type InstallerRequest, type SetupFill } from '../inputs/workdir.ts';
+import { listInstalled } from './installed.ts';
+import type { PinStore, PinTarget } from './pin-store.ts';
 
 /** The cached folders of one setup, which differ in their versions. */
 export interface SetupFolders {

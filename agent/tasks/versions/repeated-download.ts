@@ -1,18 +1,18 @@
 /** Repeats the installation of pinned packages while their index is down: see core/tasks/versions/index-outage.ts. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { leaseKey } from '../../../core/tasks/queue/keys.js';
-import { MAX_RECORD_TEXT, parseLease } from '../../../core/tasks/queue/parse.js';
-import type { CheckpointRef } from '../../../core/tasks/queue/task.js';
+import { leaseKey } from '@synkti/core/tasks/queue/keys';
+import { MAX_RECORD_TEXT, parseLease } from '@synkti/core/tasks/queue/parse';
+import type { CheckpointRef } from '@synkti/core/tasks/queue/task';
 import {
   DOWNLOAD_PATIENCE_MS,
   downloadPatienceMs,
   downloadPauseMs,
   PREPARATION_PATIENCE_MS,
-} from '../../../core/tasks/versions/index-outage.js';
-import { showSpan } from '../../../core/text/format.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import { isDownloadFailure } from '../inputs/workdir.js';
-import type { PinStoreOptions } from './pin-store.js';
+} from '@synkti/core/tasks/versions/index-outage';
+import { showSpan } from '@synkti/core/text/format';
+import { MINUTE_MS } from '@synkti/core/units';
+import { isDownloadFailure } from '../inputs/workdir.ts';
+import type { PinStoreOptions } from './pin-store.ts';
 
 export interface DownloadOptions extends PinStoreOptions {
   /** The checkpoint from which the execution resumes, if any. */

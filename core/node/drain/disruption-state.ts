@@ -1,6 +1,6 @@
 /** The state of the voluntary disruptions that a node carries out or waits for. */
-import type { UnsafeCause, VoluntaryDisruption } from '../../safety/check.js';
-import type { MonoMs } from '../../time.js';
+import type { UnsafeCause, VoluntaryDisruption } from '../../safety/check.ts';
+import type { MonoMs } from '../../time.ts';
 
 /** One node's part in a rolling update: see rolling-update.ts. */
 export interface RollingUpdate {

@@ -4,8 +4,8 @@
  * supplies the facts and carries out the steps.
  */
 
-import { backoffMs } from '../../backoff.js';
-import type { Outcome } from '../../cloud/calls.js';
+import { backoffMs } from '../../backoff.ts';
+import type { Outcome } from '../../cloud/calls.ts';
 import {
   type Drain,
   type DrainActions,
@@ -15,33 +15,33 @@ import {
   shortenDrain,
   startDrain,
   stepDrain,
-} from '../../drain/drain.js';
-import { longestStopMs, waitsForRequests } from '../../drain/stop-order.js';
-import { liveMembers, members } from '../../gossip/gossip.js';
-import type { Meta } from '../../gossip/member.js';
-import { CAUSES, type DrainCause } from '../../interruption/causes.js';
-import { invariant, mustExist } from '../../invariant.js';
-import { watchLaunched } from '../../slots/provisioning.js';
-import { respondersAmong } from '../../slots/vacancy.js';
-import { slotsOf } from '../../spec/spec.js';
-import { after, earliest, type MonoMs, NEVER, type WallMs } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { isCallPending, sendCall } from '../calls.js';
-import { isCanary } from '../health/canary-state.js';
-import { changeRegistration } from '../health/targets.js';
-import { isAnyWorkloadRunning } from '../health/workload-health.js';
-import { provision, skipBootPause } from '../launch/provisioning.js';
-import { isFailedMove } from '../launch/zones.js';
-import { type GossipFields, gossip, type PublishFields, publishMeta } from '../peers/gossiping.js';
-import { everySlotServes, findReplacement, nextLaunchInOwnSlot } from '../peers/membership.js';
-import { readSpec } from '../release/spec-watch.js';
-import { shouldRunHere } from '../replicas/replicas.js';
-import { isSizeOutdated } from '../scaling/size-record.js';
-import type { Step } from '../step.js';
-import { beginHandOver, staysRegistered } from './hand-over.js';
-import { isOnProbation } from './probation.js';
-import { ownWorkloads, stopSettings, stopWorkloads } from './stopping.js';
-import { STOP_GRACE_MS } from './tasks.js';
+} from '../../drain/drain.ts';
+import { longestStopMs, waitsForRequests } from '../../drain/stop-order.ts';
+import { liveMembers, members } from '../../gossip/gossip.ts';
+import type { Meta } from '../../gossip/member.ts';
+import { CAUSES, type DrainCause } from '../../interruption/causes.ts';
+import { invariant, mustExist } from '../../invariant.ts';
+import { watchLaunched } from '../../slots/provisioning.ts';
+import { respondersAmong } from '../../slots/vacancy.ts';
+import { slotsOf } from '../../spec/spec.ts';
+import { after, earliest, type MonoMs, NEVER, type WallMs } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { isCallPending, sendCall } from '../calls.ts';
+import { isCanary } from '../health/canary-state.ts';
+import { changeRegistration } from '../health/targets.ts';
+import { isAnyWorkloadRunning } from '../health/workload-health.ts';
+import { provision, skipBootPause } from '../launch/provisioning.ts';
+import { isFailedMove } from '../launch/zones.ts';
+import { type GossipFields, gossip, type PublishFields, publishMeta } from '../peers/gossiping.ts';
+import { everySlotServes, findReplacement, nextLaunchInOwnSlot } from '../peers/membership.ts';
+import { readSpec } from '../release/spec-watch.ts';
+import { shouldRunHere } from '../replicas/replicas.ts';
+import { isSizeOutdated } from '../scaling/size-record.ts';
+import type { Step } from '../step.ts';
+import { beginHandOver, staysRegistered } from './hand-over.ts';
+import { isOnProbation } from './probation.ts';
+import { ownWorkloads, stopSettings, stopWorkloads } from './stopping.ts';
+import { STOP_GRACE_MS } from './tasks.ts';
 
 /** How often a drained node checks whether it can end. */
 const DRAINED_RECHECK_MS = 500;

@@ -1,13 +1,13 @@
 /** Decides how long the targets of an interrupted node stay in the load balancer. drain/drain.ts ends both waits in time. */
-import { heldUntil } from '../../drain/plan.js';
-import { longestStopMs, waitsForRequests } from '../../drain/stop-order.js';
-import { after, earliest, type MonoMs, NEVER } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { failsAtLoadBalancer } from '../health/targets.js';
-import type { Target } from '../health/workload-state.js';
-import { isServedByPeer } from '../replicas/replica-layout.js';
-import type { Step } from '../step.js';
-import { isWorkloadReplaced, ownWorkloads, stopSettings } from './stopping.js';
+import { heldUntil } from '../../drain/plan.ts';
+import { longestStopMs, waitsForRequests } from '../../drain/stop-order.ts';
+import { after, earliest, type MonoMs, NEVER } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { failsAtLoadBalancer } from '../health/targets.ts';
+import type { Target } from '../health/workload-state.ts';
+import { isServedByPeer } from '../replicas/replica-layout.ts';
+import type { Step } from '../step.ts';
+import { isWorkloadReplaced, ownWorkloads, stopSettings } from './stopping.ts';
 
 /**
  * How long a draining node waits before it relies on a peer to take its requests. EC2 often interrupts several nodes at

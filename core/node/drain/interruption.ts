@@ -8,37 +8,37 @@
  *     a scale-in that removed this node's slot     -> drain as soon as that is safe
  */
 
-import type { Member } from '../../gossip/member.js';
-import { readImds, type Signal } from '../../interruption/signals.js';
-import { expire, type InterruptionChange, type InterruptionStep, learn } from '../../interruption/tracker.js';
-import { hasOnlyFailedVersion } from '../../release/versions.js';
-import { catalogOf, scaledTasks } from '../../sizes/node-sizes.js';
-import { decideAmongMembers } from '../../slots/surplus.js';
-import { isPaused, runsOnlyTasks, slotsOf } from '../../spec/spec.js';
-import { after, type MonoMs, NEVER } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { failsAtLoadBalancer } from '../health/targets.js';
-import { countRunningTasks, isBroken } from '../health/workload-health.js';
-import { launchOwnReplacement, trackFailedReplacements } from '../launch/own-replacement.js';
-import { provision } from '../launch/provisioning.js';
-import { isNextToLeaveZone } from '../launch/zones.js';
+import type { Member } from '../../gossip/member.ts';
+import { readImds, type Signal } from '../../interruption/signals.ts';
+import { expire, type InterruptionChange, type InterruptionStep, learn } from '../../interruption/tracker.ts';
+import { hasOnlyFailedVersion } from '../../release/versions.ts';
+import { catalogOf, scaledTasks } from '../../sizes/node-sizes.ts';
+import { decideAmongMembers } from '../../slots/surplus.ts';
+import { isPaused, runsOnlyTasks, slotsOf } from '../../spec/spec.ts';
+import { after, type MonoMs, NEVER } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { failsAtLoadBalancer } from '../health/targets.ts';
+import { countRunningTasks, isBroken } from '../health/workload-health.ts';
+import { launchOwnReplacement, trackFailedReplacements } from '../launch/own-replacement.ts';
+import { provision } from '../launch/provisioning.ts';
+import { isNextToLeaveZone } from '../launch/zones.ts';
 import {
   findReplacement,
   isSlotOccupied,
   nextLaunchInOwnSlot,
   othersInSlot,
   predecessors,
-} from '../peers/membership.js';
-import { findNeededReplica } from '../replicas/replica-layout.js';
-import { isSizeOutdated } from '../scaling/size-record.js';
-import { findStandIns } from '../scaling/stand-ins.js';
-import type { Step } from '../step.js';
-import { type LeaveFields, leave } from './draining.js';
-import { longTasksSinceMs } from './long-tasks.js';
-import { awaitsProbation, isOnProbation, releaseSpotSuccessor } from './probation.js';
-import { isEarlyReplacementPaused } from './rebalance-pause.js';
-import { blockDisruption, isDisruptionAllowed } from './safety.js';
-import { areTasksMovable, isSuccessorPrepared, type WaitFields } from './tasks.js';
+} from '../peers/membership.ts';
+import { findNeededReplica } from '../replicas/replica-layout.ts';
+import { isSizeOutdated } from '../scaling/size-record.ts';
+import { findStandIns } from '../scaling/stand-ins.ts';
+import type { Step } from '../step.ts';
+import { type LeaveFields, leave } from './draining.ts';
+import { longTasksSinceMs } from './long-tasks.ts';
+import { awaitsProbation, isOnProbation, releaseSpotSuccessor } from './probation.ts';
+import { isEarlyReplacementPaused } from './rebalance-pause.ts';
+import { blockDisruption, isDisruptionAllowed } from './safety.ts';
+import { areTasksMovable, isSuccessorPrepared, type WaitFields } from './tasks.ts';
 
 /** The number of unclear responses in a row from the metadata service at which the node logs a warning. */
 const UNCLEAR_RESPONSES_TO_LOG = 3;

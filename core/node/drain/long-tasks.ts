@@ -6,11 +6,11 @@
  * Nobody knows how long a task will take. A task counts as long, unless both it and the last task that ended have run
  * for less than the boot timeout. Otherwise a node with a series of short tasks would look busy for hours.
  */
-import { tasksTag } from '../../cloud/tags.js';
-import { runsOnlyTasks } from '../../spec/spec.js';
-import { after, type Context, type WallMs } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import type { Step } from '../step.js';
+import { tasksTag } from '../../cloud/tags.ts';
+import { runsOnlyTasks } from '../../spec/spec.ts';
+import { after, type Context, type WallMs } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import type { Step } from '../step.ts';
 
 /** After this many nodes of a slot in a row have failed to start, a further one would probably fail too. */
 const FUTILE_STARTS = 2;

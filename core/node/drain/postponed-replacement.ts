@@ -1,12 +1,12 @@
-import { wantedRevision } from '../../spec/revision.js';
-import { runsOnlyTasks, slotsOf } from '../../spec/spec.js';
-import { after, earliest, NEVER } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { launchOwnReplacement, noteSoundReplacement } from '../launch/own-replacement.js';
-import { findReplacement } from '../peers/membership.js';
-import { hasLostPlaceInBatch, isBatchFull } from '../release/batch.js';
-import type { Step } from '../step.js';
-import { areTasksMovable, isWaitingForTasks, type WaitFields, waitsForIndex } from './tasks.js';
+import { wantedRevision } from '../../spec/revision.ts';
+import { runsOnlyTasks, slotsOf } from '../../spec/spec.ts';
+import { after, earliest, NEVER } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { launchOwnReplacement, noteSoundReplacement } from '../launch/own-replacement.ts';
+import { findReplacement } from '../peers/membership.ts';
+import { hasLostPlaceInBatch, isBatchFull } from '../release/batch.ts';
+import type { Step } from '../step.ts';
+import { areTasksMovable, isWaitingForTasks, type WaitFields, waitsForIndex } from './tasks.ts';
 
 const isPostponed = ({ spec, identity }: ReadonlyState): boolean =>
   spec.postponedSlots?.includes(identity.slotLaunch.slot) === true;

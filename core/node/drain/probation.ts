@@ -5,16 +5,16 @@
  *
  * Updates, rollbacks, repairs, and moves out of an avoided zone do not wait, because their old node should go.
  */
-import type { Member, Meta } from '../../gossip/member.js';
-import { releaseState } from '../../release/record.js';
-import { isCurrent } from '../../spec/revision.js';
-import { hasZoneShare } from '../../spec/zone-share.js';
-import { after } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { noteSoundReplacement } from '../launch/own-replacement.js';
-import { isInAvoidedZone } from '../launch/zones.js';
-import { othersInSlot, predecessors } from '../peers/membership.js';
-import type { Step } from '../step.js';
+import type { Member, Meta } from '../../gossip/member.ts';
+import { releaseState } from '../../release/record.ts';
+import { isCurrent } from '../../spec/revision.ts';
+import { hasZoneShare } from '../../spec/zone-share.ts';
+import { after } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { noteSoundReplacement } from '../launch/own-replacement.ts';
+import { isInAvoidedZone } from '../launch/zones.ts';
+import { othersInSlot, predecessors } from '../peers/membership.ts';
+import type { Step } from '../step.ts';
 
 /** True if nothing but the price speaks for the successor. If the spec's version has failed, both can run an earlier one. */
 function isTrade(state: ReadonlyState, old: Meta, successor: Meta): boolean {

@@ -1,9 +1,9 @@
 /** A node's part in the backoff of early replacements: see slots/rebalance-pause.ts. */
-import { elapsedText } from '../../text/format.js';
-import { after } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import type { Step } from '../step.js';
-import { blockDisruption } from './safety.js';
+import { elapsedText } from '../../text/format.ts';
+import { after } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import type { Step } from '../step.ts';
+import { blockDisruption } from './safety.ts';
 
 export const isEarlyReplacementPaused = ({ startedMs, rebalancePauseMs }: ReadonlyState, step: Step): boolean =>
   step.scheduleIfFuture(after(startedMs, rebalancePauseMs));

@@ -6,8 +6,8 @@
  * A block lasts for one step. The controller that wants the disruption renews the block in every step, and
  * {@link reconcileBlockedDisruption} clears a block that was not renewed.
  */
-import { liveMembers } from '../../gossip/gossip.js';
-import type { Member } from '../../gossip/member.js';
+import { liveMembers } from '../../gossip/gossip.ts';
+import type { Member } from '../../gossip/member.ts';
 import {
   checkSafety,
   poolName,
@@ -15,17 +15,17 @@ import {
   type SafeTask,
   type SafetyView,
   type VoluntaryDisruption,
-} from '../../safety/check.js';
-import { catalogOf } from '../../sizes/node-sizes.js';
-import { isPaused, slotsOf } from '../../spec/spec.js';
-import { type MonoMs, NEVER } from '../../time.js';
-import { MINUTE_MS } from '../../units.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { countRunningTasks } from '../health/workload-health.js';
-import { awaitedSpec } from '../peers/membership.js';
-import { findStandIns } from '../scaling/stand-ins.js';
-import type { Step } from '../step.js';
-import type { BlockedDisruption } from './disruption-state.js';
+} from '../../safety/check.ts';
+import { catalogOf } from '../../sizes/node-sizes.ts';
+import { isPaused, slotsOf } from '../../spec/spec.ts';
+import { type MonoMs, NEVER } from '../../time.ts';
+import { MINUTE_MS } from '../../units.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { countRunningTasks } from '../health/workload-health.ts';
+import { awaitedSpec } from '../peers/membership.ts';
+import { findStandIns } from '../scaling/stand-ins.ts';
+import type { Step } from '../step.ts';
+import type { BlockedDisruption } from './disruption-state.ts';
 
 /** How long a failed safety check stands before it is run again. Otherwise each datagram would cause a check. */
 const RECHECK_MS = 1_000;

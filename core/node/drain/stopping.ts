@@ -1,15 +1,15 @@
 /** Stops the workloads of a draining node, each at the time that drain/stop-order.ts gives it. */
-import type { Drain } from '../../drain/drain.js';
-import { type StoppingWorkload, stopSignalMs, timeToStopMs } from '../../drain/stop-order.js';
-import { mustExist } from '../../invariant.js';
-import type { WorkloadSpec } from '../../spec/spec.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { isRunning } from '../health/workload-state.js';
-import { findReplacement } from '../peers/membership.js';
-import { isReplicaReplaced } from '../replicas/replica-layout.js';
-import { runsEverywhere } from '../replicas/reported-replicas.js';
-import type { Step } from '../step.js';
-import { taskStopTimeoutMs } from './tasks.js';
+import type { Drain } from '../../drain/drain.ts';
+import { type StoppingWorkload, stopSignalMs, timeToStopMs } from '../../drain/stop-order.ts';
+import { mustExist } from '../../invariant.ts';
+import type { WorkloadSpec } from '../../spec/spec.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { isRunning } from '../health/workload-state.ts';
+import { findReplacement } from '../peers/membership.ts';
+import { isReplicaReplaced } from '../replicas/replica-layout.ts';
+import { runsEverywhere } from '../replicas/reported-replicas.ts';
+import type { Step } from '../step.ts';
+import { taskStopTimeoutMs } from './tasks.ts';
 
 /** This node's workloads, each with the settings of the newest spec if that still contains it. */
 export const ownWorkloads = ({ spec, initialWorkloads }: ReadonlyState): readonly WorkloadSpec[] =>

@@ -1,17 +1,17 @@
 /** Decides how long a node that is draining, or wants to drain, waits for its batch tasks. */
-import { CORDONED } from '../../cloud/tags.js';
-import { isRestored } from '../../release/rollout.js';
-import { catalogOf } from '../../sizes/node-sizes.js';
-import { isPaused, slotsOf } from '../../spec/spec.js';
-import { MAX_STOP_MS } from '../../tasks/worker/drain/stop-times.js';
-import { countText } from '../../text/format.js';
-import { after, type MonoMs, NEVER, type WallMs } from '../../time.js';
-import { MINUTE_MS } from '../../units.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { isCanary } from '../health/canary-state.js';
-import type { Step } from '../step.js';
-import { isGuarantor } from './probation.js';
-import { blockDisruption } from './safety.js';
+import { CORDONED } from '../../cloud/tags.ts';
+import { isRestored } from '../../release/rollout.ts';
+import { catalogOf } from '../../sizes/node-sizes.ts';
+import { isPaused, slotsOf } from '../../spec/spec.ts';
+import { MAX_STOP_MS } from '../../tasks/worker/drain/stop-times.ts';
+import { countText } from '../../text/format.ts';
+import { after, type MonoMs, NEVER, type WallMs } from '../../time.ts';
+import { MINUTE_MS } from '../../units.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { isCanary } from '../health/canary-state.ts';
+import type { Step } from '../step.ts';
+import { isGuarantor } from './probation.ts';
+import { blockDisruption } from './safety.ts';
 
 /**
  * After a stop request, the agent has this much time in addition to that of a drain. systemd kills it 10 s later

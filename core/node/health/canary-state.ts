@@ -1,7 +1,7 @@
 /** What a node knows about canaries: see shared-failure.ts for the sick node's part, and canary.ts for the new node's. */
-import type { PublishedTurn } from '../../gossip/member.js';
-import type { MonoMs } from '../../time.js';
-import { LONG_AGO } from '../step.js';
+import type { PublishedTurn } from '../../gossip/member.ts';
+import type { MonoMs } from '../../time.ts';
+import { LONG_AGO } from '../step.ts';
 
 /** A sick node's place in the queue for a canary. `nextTurn` of shared-failure.ts has the transitions. */
 export type Turn =

@@ -9,17 +9,17 @@
  * The canary judges itself, because only it learns the load balancer's verdict. A workload without a health check of the
  * agent counts as healthy from its start, even if its database is down.
  */
-import { liveMembers } from '../../gossip/gossip.js';
-import { isCurrent } from '../../spec/revision.js';
-import { after, type MonoMs } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { type LeaveFields, leave } from '../drain/draining.js';
-import { isInLaunchLoop } from '../drain/long-tasks.js';
-import { predecessors } from '../peers/membership.js';
-import type { Step } from '../step.js';
-import type { CanaryState } from './canary-state.js';
-import { areMostNodesUnhealthy } from './repair.js';
-import { failuresInCluster, MEMORY_FACTOR, recordFailure } from './shared-failure.js';
+import { liveMembers } from '../../gossip/gossip.ts';
+import { isCurrent } from '../../spec/revision.ts';
+import { after, type MonoMs } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { type LeaveFields, leave } from '../drain/draining.ts';
+import { isInLaunchLoop } from '../drain/long-tasks.ts';
+import { predecessors } from '../peers/membership.ts';
+import type { Step } from '../step.ts';
+import type { CanaryState } from './canary-state.ts';
+import { areMostNodesUnhealthy } from './repair.ts';
+import { failuresInCluster, MEMORY_FACTOR, recordFailure } from './shared-failure.ts';
 
 /**
  * The length of the test, as a multiple of `provingMs`. If too much load has made the nodes sick, a new one is healthy at

@@ -1,6 +1,6 @@
-import type { MonoMs, WallMs } from '../../time.js';
-import { LONG_AGO } from '../step.js';
-import { type CanaryState, SharedFailureState } from './canary-state.js';
+import type { MonoMs, WallMs } from '../../time.ts';
+import { LONG_AGO } from '../step.ts';
+import { type CanaryState, SharedFailureState } from './canary-state.ts';
 
 /** This node's part in repairing unhealthy workloads: see repair.ts. */
 export class RepairState {

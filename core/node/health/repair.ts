@@ -15,29 +15,29 @@
  * After a start from zero, that waits until the version has failed.
  */
 
-import { type Repair, repairTag } from '../../cloud/repair-tag.js';
-import { liveMembers } from '../../gossip/gossip.js';
-import { formerVersion, isProofOf } from '../../release/record.js';
-import { hasWorked, isTriedFromZero } from '../../release/versions.js';
-import { isCurrent, isSameVersion } from '../../spec/revision.js';
-import { runsOnlyTasks, slotsOf } from '../../spec/spec.js';
-import { after, type MonoMs } from '../../time.js';
-import { MINUTE_MS } from '../../units.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { type LeaveFields, leave } from '../drain/draining.js';
-import { launchOwnReplacement } from '../launch/own-replacement.js';
-import { findReplacement, hasWorkingPredecessor, othersInSlot, predecessors } from '../peers/membership.js';
-import { CRASH_LOOP_EXITS, writeOwnTag } from '../peers/own-tags.js';
-import { makesWayForOtherFallback } from '../release/failed-starts.js';
-import { shouldRunHere } from '../replicas/replicas.js';
-import { runsEverywhere } from '../replicas/reported-replicas.js';
-import type { Step } from '../step.js';
-import { isCanary } from './canary-state.js';
-import type { WorkloadHistory } from './repair-state.js';
-import { isQueued, reconcileSharedFailure } from './shared-failure.js';
-import { failsAtLoadBalancer } from './targets.js';
-import { countRunningTasks } from './workload-health.js';
-import type { WorkloadState } from './workload-state.js';
+import { type Repair, repairTag } from '../../cloud/repair-tag.ts';
+import { liveMembers } from '../../gossip/gossip.ts';
+import { formerVersion, isProofOf } from '../../release/record.ts';
+import { hasWorked, isTriedFromZero } from '../../release/versions.ts';
+import { isCurrent, isSameVersion } from '../../spec/revision.ts';
+import { runsOnlyTasks, slotsOf } from '../../spec/spec.ts';
+import { after, type MonoMs } from '../../time.ts';
+import { MINUTE_MS } from '../../units.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { type LeaveFields, leave } from '../drain/draining.ts';
+import { launchOwnReplacement } from '../launch/own-replacement.ts';
+import { findReplacement, hasWorkingPredecessor, othersInSlot, predecessors } from '../peers/membership.ts';
+import { CRASH_LOOP_EXITS, writeOwnTag } from '../peers/own-tags.ts';
+import { makesWayForOtherFallback } from '../release/failed-starts.ts';
+import { shouldRunHere } from '../replicas/replicas.ts';
+import { runsEverywhere } from '../replicas/reported-replicas.ts';
+import type { Step } from '../step.ts';
+import { isCanary } from './canary-state.ts';
+import type { WorkloadHistory } from './repair-state.ts';
+import { isQueued, reconcileSharedFailure } from './shared-failure.ts';
+import { failsAtLoadBalancer } from './targets.ts';
+import { countRunningTasks } from './workload-health.ts';
+import type { WorkloadState } from './workload-state.ts';
 
 /** If a workload needs more consecutive restarts than this, restarts do not help. */
 const MAX_RESTARTS = 2;

@@ -3,24 +3,24 @@
  * is surplus. It then starts its workloads, and registers them in their target groups once they are healthy.
  */
 
-import { backoffMs } from '../../backoff.js';
-import type { Outcome } from '../../cloud/calls.js';
-import { liveMembers } from '../../gossip/gossip.js';
-import { invariant } from '../../invariant.js';
-import { failedStarts, findNodes, inSlot, isHolder, isServing } from '../../slots/nodes.js';
-import { rebalancePauseMs } from '../../slots/rebalance-pause.js';
-import { decideBeforeServing } from '../../slots/surplus.js';
-import { after } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { isCallPending, sendCall } from '../calls.js';
-import { type LeaveFields, leave } from '../drain/draining.js';
-import { gossip, seedAddresses } from '../peers/gossiping.js';
-import type { WorkloadStatus } from '../port.js';
-import { shouldRunHere } from '../replicas/replicas.js';
-import { runsEverywhere } from '../replicas/reported-replicas.js';
-import type { Step } from '../step.js';
-import { changeRegistration, isInSpec } from './targets.js';
-import { workloadHealth } from './workload-health.js';
+import { backoffMs } from '../../backoff.ts';
+import type { Outcome } from '../../cloud/calls.ts';
+import { liveMembers } from '../../gossip/gossip.ts';
+import { invariant } from '../../invariant.ts';
+import { failedStarts, findNodes, inSlot, isHolder, isServing } from '../../slots/nodes.ts';
+import { rebalancePauseMs } from '../../slots/rebalance-pause.ts';
+import { decideBeforeServing } from '../../slots/surplus.ts';
+import { after } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { isCallPending, sendCall } from '../calls.ts';
+import { type LeaveFields, leave } from '../drain/draining.ts';
+import { gossip, seedAddresses } from '../peers/gossiping.ts';
+import type { WorkloadStatus } from '../port.ts';
+import { shouldRunHere } from '../replicas/replicas.ts';
+import { runsEverywhere } from '../replicas/reported-replicas.ts';
+import type { Step } from '../step.ts';
+import { changeRegistration, isInSpec } from './targets.ts';
+import { workloadHealth } from './workload-health.ts';
 
 /**
  * Runs the first check of EC2. If that does not succeed in time, the node serves without it, so that an outage of EC2's

@@ -11,21 +11,21 @@
  * cannot be filled does not hold up the others.
  */
 
-import type { SlotLaunch } from '../../cloud/slot-generation.js';
-import { liveMembers, members } from '../../gossip/gossip.js';
-import type { Member } from '../../gossip/member.js';
-import { MAX_FAILED_CANARIES, type PublishedTurn } from '../../gossip/member.js';
-import { MAX_TOGETHER, withinLimits } from '../../release/surge.js';
-import { zonesOf } from '../../slots/pools.js';
-import type { Provisioning } from '../../slots/provisioning-state.js';
-import { slotsOf } from '../../spec/spec.js';
-import { after, type MonoMs } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { replacementSettledMs } from '../drain/interruption.js';
-import { findReplacement, predecessors } from '../peers/membership.js';
-import { LONG_AGO, type Step } from '../step.js';
-import type { Turn } from './canary-state.js';
-import { countRunningTasks, workloadHealth } from './workload-health.js';
+import type { SlotLaunch } from '../../cloud/slot-generation.ts';
+import { liveMembers, members } from '../../gossip/gossip.ts';
+import type { Member } from '../../gossip/member.ts';
+import { MAX_FAILED_CANARIES, type PublishedTurn } from '../../gossip/member.ts';
+import { MAX_TOGETHER, withinLimits } from '../../release/surge.ts';
+import { zonesOf } from '../../slots/pools.ts';
+import type { Provisioning } from '../../slots/provisioning-state.ts';
+import { slotsOf } from '../../spec/spec.ts';
+import { after, type MonoMs } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { replacementSettledMs } from '../drain/interruption.ts';
+import { findReplacement, predecessors } from '../peers/membership.ts';
+import { LONG_AGO, type Step } from '../step.ts';
+import type { Turn } from './canary-state.ts';
+import { countRunningTasks, workloadHealth } from './workload-health.ts';
 
 /** The first canary comes after this share of the boot timeout, so that a restart or a short outage needs none. */
 const PATIENCE_SHARE = 0.5;

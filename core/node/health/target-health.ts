@@ -2,16 +2,16 @@
  * Reads what the load balancer's health check says about this node. Elastic Load Balancing rate-limits these calls per
  * account, so a node asks only until its version has passed, and for workloads that the agent does not check itself.
  */
-import type { Outcome, TargetHealth } from '../../cloud/calls.js';
-import { hasWorked } from '../../release/versions.js';
-import { randomInt } from '../../rng.js';
-import { after } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { isCallPending, sendCall } from '../calls.js';
-import { shouldRunHere } from '../replicas/replicas.js';
-import type { Step } from '../step.js';
-import { isCheckedByLoadBalancerOnly, isInSpec, isUnprovenTarget } from './targets.js';
-import type { Target } from './workload-state.js';
+import type { Outcome, TargetHealth } from '../../cloud/calls.ts';
+import { hasWorked } from '../../release/versions.ts';
+import { randomInt } from '../../rng.ts';
+import { after } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { isCallPending, sendCall } from '../calls.ts';
+import { shouldRunHere } from '../replicas/replicas.ts';
+import type { Step } from '../step.ts';
+import { isCheckedByLoadBalancerOnly, isInSpec, isUnprovenTarget } from './targets.ts';
+import type { Target } from './workload-state.ts';
 
 /**
  * In a cluster with more nodes than this, each node asks less often, so that the total rate of calls stays the same.

@@ -2,16 +2,16 @@
  * Registers this node in the load balancer's target groups, and deregisters it. Failed calls are retried with backoff.
  */
 
-import { backoffMs } from '../../backoff.js';
-import type { CloudError, Outcome } from '../../cloud/calls.js';
-import { invariant } from '../../invariant.js';
-import { hasWorked } from '../../release/versions.js';
-import { isCurrent } from '../../spec/revision.js';
-import { type MonoMs, NEVER } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { isCallPending, sendCall } from '../calls.js';
-import type { Step } from '../step.js';
-import type { Target } from './workload-state.js';
+import { backoffMs } from '../../backoff.ts';
+import type { CloudError, Outcome } from '../../cloud/calls.ts';
+import { invariant } from '../../invariant.ts';
+import { hasWorked } from '../../release/versions.ts';
+import { isCurrent } from '../../spec/revision.ts';
+import { type MonoMs, NEVER } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { isCallPending, sendCall } from '../calls.ts';
+import type { Step } from '../step.ts';
+import type { Target } from './workload-state.ts';
 
 type Action = 'register' | 'deregister';
 

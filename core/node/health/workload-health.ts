@@ -1,12 +1,12 @@
 /** Summarizes the state of this node's workloads, for its gossip record and for the controllers. */
-import type { WorkloadHealth } from '../../gossip/member.js';
-import { after } from '../../time.js';
-import type { ReadonlyState } from '../access.js';
-import { shouldRunHere } from '../replicas/replicas.js';
-import type { Step } from '../step.js';
-import { isCanary } from './canary-state.js';
-import { isActive } from './target-health.js';
-import { failsAtLoadBalancer, isInSpec, isUnprovenTarget } from './targets.js';
+import type { WorkloadHealth } from '../../gossip/member.ts';
+import { after } from '../../time.ts';
+import type { ReadonlyState } from '../access.ts';
+import { shouldRunHere } from '../replicas/replicas.ts';
+import type { Step } from '../step.ts';
+import { isCanary } from './canary-state.ts';
+import { isActive } from './target-health.ts';
+import { failsAtLoadBalancer, isInSpec, isUnprovenTarget } from './targets.ts';
 
 /**
  * The health that this node reports to its peers. A node on trial or a canary reports `starting`, so that no node drains

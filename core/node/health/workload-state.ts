@@ -1,8 +1,8 @@
 /** What a node knows about its workloads, and about their registrations with the load balancer. */
-import type { CloudError, TargetHealth } from '../../cloud/calls.js';
-import type { WorkloadSpec } from '../../spec/spec.js';
-import type { MonoMs } from '../../time.js';
-import type { WorkloadStatus } from '../port.js';
+import type { CloudError, TargetHealth } from '../../cloud/calls.ts';
+import type { WorkloadSpec } from '../../spec/spec.ts';
+import type { MonoMs } from '../../time.ts';
+import type { WorkloadStatus } from '../port.ts';
 
 export interface WorkloadState {
   /** The workload's port when the agent started, or null if it has none. A later spec does not change it. */

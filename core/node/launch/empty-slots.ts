@@ -15,11 +15,11 @@
  * - The node itself reports that its gossip reaches few members.
  * - The responder reaches less than half of the serving nodes.
  */
-import type { NodeView, Outcome } from '../../cloud/calls.js';
-import { slotLabel } from '../../cloud/slot-generation.js';
-import { liveMembers, member, members } from '../../gossip/gossip.js';
-import { mustExist } from '../../invariant.js';
-import { slotsAwaitingProbes } from '../../slots/failed-attempts.js';
+import type { NodeView, Outcome } from '../../cloud/calls.ts';
+import { slotLabel } from '../../cloud/slot-generation.ts';
+import { liveMembers, member, members } from '../../gossip/gossip.ts';
+import { mustExist } from '../../invariant.ts';
+import { slotsAwaitingProbes } from '../../slots/failed-attempts.ts';
 import {
   bootPauseMs,
   findNodes,
@@ -29,18 +29,18 @@ import {
   isLiveNode,
   isServing,
   nextSlotLaunch,
-} from '../../slots/nodes.js';
-import { watchLaunched } from '../../slots/provisioning.js';
-import { canPostponeEnd, responderRank, respondersAmong, type Vacancy, vacancies } from '../../slots/vacancy.js';
-import { slotsOf } from '../../spec/spec.js';
-import { after, type MonoMs, NEVER } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { isCallPending, sendCall } from '../calls.js';
-import { type GossipFields, joinUnknownNodes } from '../peers/gossiping.js';
-import { isProvisionedByPeer } from '../peers/membership.js';
-import { awaitsNewerSpec } from '../release/spec-watch.js';
-import type { Step } from '../step.js';
-import { provision } from './provisioning.js';
+} from '../../slots/nodes.ts';
+import { watchLaunched } from '../../slots/provisioning.ts';
+import { canPostponeEnd, responderRank, respondersAmong, type Vacancy, vacancies } from '../../slots/vacancy.ts';
+import { slotsOf } from '../../spec/spec.ts';
+import { after, type MonoMs, NEVER } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { isCallPending, sendCall } from '../calls.ts';
+import { type GossipFields, joinUnknownNodes } from '../peers/gossiping.ts';
+import { isProvisionedByPeer } from '../peers/membership.ts';
+import { awaitsNewerSpec } from '../release/spec-watch.ts';
+import type { Step } from '../step.ts';
+import { provision } from './provisioning.ts';
 
 /** How long a check is postponed while the node waits for a newer spec. */
 const SPEC_WAIT_MS = 500;

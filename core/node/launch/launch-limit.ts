@@ -4,14 +4,14 @@
  * reports why. One that does no work at all ends first, because its slot can always get a node once it is empty.
  */
 
-import { LIMIT_REASON } from '../../cloud/tags.js';
-import { after } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { type LeaveFields, leave } from '../drain/draining.js';
-import { blockDisruption } from '../drain/safety.js';
-import { failsAtLoadBalancer } from '../health/targets.js';
-import { countRunningTasks, isBroken } from '../health/workload-health.js';
-import type { Step } from '../step.js';
+import { LIMIT_REASON } from '../../cloud/tags.ts';
+import { after } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { type LeaveFields, leave } from '../drain/draining.ts';
+import { blockDisruption } from '../drain/safety.ts';
+import { failsAtLoadBalancer } from '../health/targets.ts';
+import { countRunningTasks, isBroken } from '../health/workload-health.ts';
+import type { Step } from '../step.ts';
 
 /** A broken node waits for this share of the boot timeout, because the nodes that use up the limit mostly drain sooner. */
 const PATIENCE_SHARE = 0.5;

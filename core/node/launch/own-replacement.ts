@@ -3,17 +3,17 @@
  * launch can wait, so it backs off while its nodes leave again instead of taking over. A draining node launches its
  * replacement at once (drain/draining.ts).
  */
-import { liveMembers, members } from '../../gossip/gossip.js';
-import type { Member } from '../../gossip/member.js';
-import { releaseState } from '../../release/record.js';
-import { pauseAfterFailuresMs } from '../../slots/nodes.js';
-import { isCurrent } from '../../spec/revision.js';
-import { after, NEVER } from '../../time.js';
-import { MINUTE_MS } from '../../units.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { nextLaunchInOwnSlot } from '../peers/membership.js';
-import type { Step } from '../step.js';
-import { provision } from './provisioning.js';
+import { liveMembers, members } from '../../gossip/gossip.ts';
+import type { Member } from '../../gossip/member.ts';
+import { releaseState } from '../../release/record.ts';
+import { pauseAfterFailuresMs } from '../../slots/nodes.ts';
+import { isCurrent } from '../../spec/revision.ts';
+import { after, NEVER } from '../../time.ts';
+import { MINUTE_MS } from '../../units.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { nextLaunchInOwnSlot } from '../peers/membership.ts';
+import type { Step } from '../step.ts';
+import { provision } from './provisioning.ts';
 
 export function launchOwnReplacement(state: Writable<'provisionings'>, step: Step): void {
   // A release applies to all newer nodes in the slot, so it would send the next one away too.

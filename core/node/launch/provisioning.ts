@@ -7,38 +7,38 @@
  * it.
  */
 
-import { isDenied, type NodeView, type TaggedOutcome, tagOutcome } from '../../cloud/calls.js';
-import { type SlotLaunch, slotLabel } from '../../cloud/slot-generation.js';
-import { liveMembers } from '../../gossip/gossip.js';
-import { invariant, mustExist } from '../../invariant.js';
-import type { LogFields } from '../../log.js';
-import { newestSpec, provenSpec, takesVacatedSlot } from '../../release/versions.js';
-import { scaledTasks } from '../../sizes/node-sizes.js';
-import { launchRecordCall } from '../../slots/launch.js';
-import { inSlot, isInterrupted, isLiveNode } from '../../slots/nodes.js';
-import { planAttempt } from '../../slots/plan.js';
-import { dueCall, handleResponse, markSent, withRefusalTime } from '../../slots/provisioning.js';
+import { isDenied, type NodeView, type TaggedOutcome, tagOutcome } from '../../cloud/calls.ts';
+import { type SlotLaunch, slotLabel } from '../../cloud/slot-generation.ts';
+import { liveMembers } from '../../gossip/gossip.ts';
+import { invariant, mustExist } from '../../invariant.ts';
+import type { LogFields } from '../../log.ts';
+import { newestSpec, provenSpec, takesVacatedSlot } from '../../release/versions.ts';
+import { scaledTasks } from '../../sizes/node-sizes.ts';
+import { launchRecordCall } from '../../slots/launch.ts';
+import { inSlot, isInterrupted, isLiveNode } from '../../slots/nodes.ts';
+import { planAttempt } from '../../slots/plan.ts';
+import { dueCall, handleResponse, markSent, withRefusalTime } from '../../slots/provisioning.ts';
 import {
   type LaunchPurpose,
   type Provisioning,
   startProvisioning,
   WATCH_INTERVAL_MS,
-} from '../../slots/provisioning-state.js';
-import type { ReplacementReason } from '../../slots/replacement-reasons.js';
-import { wantedRevision } from '../../spec/revision.js';
-import { type Spec, slotsOf } from '../../spec/spec.js';
-import { countText } from '../../text/format.js';
-import { after, NEVER } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { abandonCalls, sendAndForget, sendCall } from '../calls.js';
-import type { RollingUpdate } from '../drain/disruption-state.js';
-import { isBroken } from '../health/workload-health.js';
-import { type GossipFields, joinUnknownNodes } from '../peers/gossiping.js';
-import { findReplacement, isSlotOccupied, repairsBesideTrial, unprovenGeneration } from '../peers/membership.js';
-import { trackLaunchDenial } from '../peers/own-tags.js';
-import { noteEndedLaunch } from '../release/failed-starts.js';
-import type { Step } from '../step.js';
-import { hasOtherZoneToTry, isInAvoidedZone, poolFacts } from './zones.js';
+} from '../../slots/provisioning-state.ts';
+import type { ReplacementReason } from '../../slots/replacement-reasons.ts';
+import { wantedRevision } from '../../spec/revision.ts';
+import { type Spec, slotsOf } from '../../spec/spec.ts';
+import { countText } from '../../text/format.ts';
+import { after, NEVER } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { abandonCalls, sendAndForget, sendCall } from '../calls.ts';
+import type { RollingUpdate } from '../drain/disruption-state.ts';
+import { isBroken } from '../health/workload-health.ts';
+import { type GossipFields, joinUnknownNodes } from '../peers/gossiping.ts';
+import { findReplacement, isSlotOccupied, repairsBesideTrial, unprovenGeneration } from '../peers/membership.ts';
+import { trackLaunchDenial } from '../peers/own-tags.ts';
+import { noteEndedLaunch } from '../release/failed-starts.ts';
+import type { Step } from '../step.ts';
+import { hasOtherZoneToTry, isInAvoidedZone, poolFacts } from './zones.ts';
 
 /** A rolling update halts when this many of its replacements have ended while they booted. */
 const MAX_LOST_REPLACEMENTS = 3;

@@ -3,20 +3,20 @@
  * the node leaves a zone that an operator avoids.
  */
 
-import { liveMembers, members } from '../../gossip/gossip.js';
-import { isLive, type Member } from '../../gossip/member.js';
-import { releaseState } from '../../release/record.js';
-import { hasWorked, newestSpec, provenSpec } from '../../release/versions.js';
-import { findFailedZones, placedNodes, RECLAIMED_POOL_MS } from '../../slots/pool-facts.js';
-import { type PlacedNode, type PoolFacts, zonesOf } from '../../slots/pools.js';
-import type { Provisioning } from '../../slots/provisioning-state.js';
-import { isCurrent } from '../../spec/revision.js';
-import { type Spec, slotsOf } from '../../spec/spec.js';
-import type { Context } from '../../time.js';
-import { HOUR_MS } from '../../units.js';
-import type { ReadonlyState } from '../access.js';
-import { hasWorkingPredecessor } from '../peers/membership.js';
-import { slotsInBatch } from '../release/batch.js';
+import { liveMembers, members } from '../../gossip/gossip.ts';
+import { isLive, type Member } from '../../gossip/member.ts';
+import { releaseState } from '../../release/record.ts';
+import { hasWorked, newestSpec, provenSpec } from '../../release/versions.ts';
+import { findFailedZones, placedNodes, RECLAIMED_POOL_MS } from '../../slots/pool-facts.ts';
+import { type PlacedNode, type PoolFacts, zonesOf } from '../../slots/pools.ts';
+import type { Provisioning } from '../../slots/provisioning-state.ts';
+import { isCurrent } from '../../spec/revision.ts';
+import { type Spec, slotsOf } from '../../spec/spec.ts';
+import type { Context } from '../../time.ts';
+import { HOUR_MS } from '../../units.ts';
+import type { ReadonlyState } from '../access.ts';
+import { hasWorkingPredecessor } from '../peers/membership.ts';
+import { slotsInBatch } from '../release/batch.ts';
 
 /** Combines gossip, which is faster, with the nodes that EC2 listed for this launch, which include booting ones. */
 export function poolFacts(state: ReadonlyState, { slot, listed }: Provisioning, spec: Spec, ctx: Context): PoolFacts {

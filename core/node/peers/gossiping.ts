@@ -3,25 +3,25 @@
  * the node about changed members, and publishes this node's own record.
  */
 
-import type { NodeView } from '../../cloud/calls.js';
-import { type SlotLaunch, slotLabel } from '../../cloud/slot-generation.js';
-import { isName } from '../../gossip/bytes.js';
-import { type GossipEvent, member, stepGossip } from '../../gossip/gossip.js';
-import { type Address, CACHED_DATA_LENGTH, MAX_CACHED_DATA, MAX_PROVISIONING, type Meta } from '../../gossip/member.js';
-import { GOSSIP_RULES } from '../../skew.js';
-import { after } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { trackImmovableTasks } from '../drain/long-tasks.js';
-import { trackPeakFreeMemory } from '../drain/safety.js';
-import { publishedTurn } from '../health/canary-state.js';
-import { reportedHealth } from '../health/workload-health.js';
-import type { Publication } from '../port.js';
-import { handleSpecVersion, publishedSpecVersion } from '../release/spec-watch.js';
-import { ownReplicaReport } from '../replicas/reported-replicas.js';
-import { trackSpotLoss } from '../scaling/scaling.js';
-import { handleSizeRevision } from '../scaling/size-record.js';
-import type { Resources } from '../state.js';
-import type { Step } from '../step.js';
+import type { NodeView } from '../../cloud/calls.ts';
+import { type SlotLaunch, slotLabel } from '../../cloud/slot-generation.ts';
+import { isName } from '../../gossip/bytes.ts';
+import { type GossipEvent, member, stepGossip } from '../../gossip/gossip.ts';
+import { type Address, CACHED_DATA_LENGTH, MAX_CACHED_DATA, MAX_PROVISIONING, type Meta } from '../../gossip/member.ts';
+import { GOSSIP_RULES } from '../../skew.ts';
+import { after } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { trackImmovableTasks } from '../drain/long-tasks.ts';
+import { trackPeakFreeMemory } from '../drain/safety.ts';
+import { publishedTurn } from '../health/canary-state.ts';
+import { reportedHealth } from '../health/workload-health.ts';
+import type { Publication } from '../port.ts';
+import { handleSpecVersion, publishedSpecVersion } from '../release/spec-watch.ts';
+import { ownReplicaReport } from '../replicas/reported-replicas.ts';
+import { trackSpotLoss } from '../scaling/scaling.ts';
+import { handleSizeRevision } from '../scaling/size-record.ts';
+import type { Resources } from '../state.ts';
+import type { Step } from '../step.ts';
 
 /** Free memory is published in multiples of this size, so that small changes cause no updates. */
 const MEMORY_GRANULARITY_MIB = 64;

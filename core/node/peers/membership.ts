@@ -1,14 +1,14 @@
 /** Questions that several controllers ask about the other nodes, answered from gossip. */
 
-import { nextGeneration, type SlotLaunch } from '../../cloud/slot-generation.js';
-import { liveMembers, members } from '../../gossip/gossip.js';
-import { isLive, type Member, type Meta } from '../../gossip/member.js';
-import { isProofOf, releaseState } from '../../release/record.js';
-import { rendezvousRank } from '../../rng.js';
-import { withAwaitedSlots } from '../../scaling/empty-slots.js';
-import { wantedRevision } from '../../spec/revision.js';
-import { type Spec, slotsOf } from '../../spec/spec.js';
-import type { ReadonlyState } from '../access.js';
+import { nextGeneration, type SlotLaunch } from '../../cloud/slot-generation.ts';
+import { liveMembers, members } from '../../gossip/gossip.ts';
+import { isLive, type Member, type Meta } from '../../gossip/member.ts';
+import { isProofOf, releaseState } from '../../release/record.ts';
+import { rendezvousRank } from '../../rng.ts';
+import { withAwaitedSlots } from '../../scaling/empty-slots.ts';
+import { wantedRevision } from '../../spec/revision.ts';
+import { type Spec, slotsOf } from '../../spec/spec.ts';
+import type { ReadonlyState } from '../access.ts';
 
 /** The other live members in this node's slot. */
 export function othersInSlot(state: ReadonlyState): Member[] {

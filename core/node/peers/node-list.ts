@@ -2,11 +2,11 @@
  * The cluster's nodes as workloads see them, in the file `SYNKTI_NODES_FILE`. Users' programs read this file, so fields
  * may be added but never changed or removed. docs/workers.md describes them.
  */
-import { FORMAT } from '../../formats.js';
-import { liveMembers } from '../../gossip/gossip.js';
-import { compareText } from '../../text/format.js';
-import type { ReadonlyState } from '../access.js';
-import { reachableReplicaNames } from '../replicas/reported-replicas.js';
+import { FORMAT } from '../../formats.ts';
+import { liveMembers } from '../../gossip/gossip.ts';
+import { compareText } from '../../text/format.ts';
+import type { ReadonlyState } from '../access.ts';
+import { reachableReplicaNames } from '../replicas/reported-replicas.ts';
 
 export interface NodeList {
   readonly format: number;

@@ -3,7 +3,7 @@
  * EC2 rate-limits these calls per account, so the node writes rarely.
  */
 
-import { type CloudError, isDenied, type Outcome } from '../../cloud/calls.js';
+import { type CloudError, isDenied, type Outcome } from '../../cloud/calls.ts';
 import {
   aliveMembersTag,
   drainTag,
@@ -12,21 +12,21 @@ import {
   failedCheckTag,
   MAX_TAG_LENGTH,
   TAG,
-} from '../../cloud/tags.js';
-import { liveMembers } from '../../gossip/gossip.js';
-import { parseAnswers } from '../../relay/recent.js';
-import { hasFailedRollout } from '../../release/rollout.js';
-import { digestOf } from '../../spec/revision.js';
-import { runsTasks } from '../../spec/spec.js';
-import { after } from '../../time.js';
-import { HOUR_MS, MINUTE_MS } from '../../units.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { isCallPending, sendAndForget, sendCall } from '../calls.js';
-import { isInLaunchLoop, longTasksTag } from '../drain/long-tasks.js';
-import { isCanary } from '../health/canary-state.js';
-import { workloadHealth } from '../health/workload-health.js';
-import { LONG_AGO, type Step } from '../step.js';
-import type { OwnTag } from './tag-state.js';
+} from '../../cloud/tags.ts';
+import { liveMembers } from '../../gossip/gossip.ts';
+import { parseAnswers } from '../../relay/recent.ts';
+import { hasFailedRollout } from '../../release/rollout.ts';
+import { digestOf } from '../../spec/revision.ts';
+import { runsTasks } from '../../spec/spec.ts';
+import { after } from '../../time.ts';
+import { HOUR_MS, MINUTE_MS } from '../../units.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { isCallPending, sendAndForget, sendCall } from '../calls.ts';
+import { isInLaunchLoop, longTasksTag } from '../drain/long-tasks.ts';
+import { isCanary } from '../health/canary-state.ts';
+import { workloadHealth } from '../health/workload-health.ts';
+import { LONG_AGO, type Step } from '../step.ts';
+import type { OwnTag } from './tag-state.ts';
 
 /** A denied write fails until the permissions change, so earlier retries would only use up the rate limit. */
 const DENIED_RETRY_MS = HOUR_MS;

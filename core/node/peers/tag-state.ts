@@ -1,6 +1,6 @@
 /** What a node has written to the tags of its own instance: see own-tags.ts. */
-import type { MonoMs } from '../../time.js';
-import { LONG_AGO } from '../step.js';
+import type { MonoMs } from '../../time.ts';
+import { LONG_AGO } from '../step.ts';
 
 /** The conditions that a node reports, each in a tag of its own. */
 export type OwnTag =

@@ -2,16 +2,16 @@
  * Keeps the bake time of a rollout. Only time counts in which a watcher (rollout-watch.ts) saw the version serve and could
  * read the alarms. The record says how far that is known, so a gap also shows after all nodes were lost.
  */
-import { liveMembers } from '../../gossip/gossip.js';
-import type { Member } from '../../gossip/member.js';
-import type { RolloutEvent } from '../../release/rollout-events.js';
-import type { Rollout } from '../../release/rollout-format.js';
-import { isCurrent } from '../../spec/revision.js';
-import { slotsOf } from '../../spec/spec.js';
-import { type WallMs, wallMs } from '../../time.js';
-import type { ReadonlyState } from '../access.js';
-import { runsEverywhere } from '../replicas/reported-replicas.js';
-import type { RolloutWatch } from './rollout-state.js';
+import { liveMembers } from '../../gossip/gossip.ts';
+import type { Member } from '../../gossip/member.ts';
+import type { RolloutEvent } from '../../release/rollout-events.ts';
+import type { Rollout } from '../../release/rollout-format.ts';
+import { isCurrent } from '../../spec/revision.ts';
+import { slotsOf } from '../../spec/spec.ts';
+import { type WallMs, wallMs } from '../../time.ts';
+import type { ReadonlyState } from '../access.ts';
+import { runsEverywhere } from '../replicas/reported-replicas.ts';
+import type { RolloutWatch } from './rollout-state.ts';
 
 /** One lost call is no gap, because an alarm keeps its state for longer. */
 const GAP_IN_CHECKS = 2.5;

@@ -1,4 +1,4 @@
-import type { MonoMs } from '../../time.js';
+import type { MonoMs } from '../../time.ts';
 
 interface BatchLimit {
   /** The revision to which the refused launch was to update. */

@@ -10,19 +10,19 @@
  * The smallest published size applies to all nodes, until the node that published it has been replaced. A batch of one
  * never gives up. So a spot quota with room for a few nodes slows the update down, and does not move it to on-demand.
  */
-import { liveMembers } from '../../gossip/gossip.js';
-import type { Meta } from '../../gossip/member.js';
-import { formerVersion, releaseState } from '../../release/record.js';
-import { isRollback } from '../../release/rollout.js';
-import { surgeWithinLimits, withinLimits } from '../../release/surge.js';
-import type { Provisioning } from '../../slots/provisioning-state.js';
-import { isSpotQuota } from '../../slots/refusal.js';
-import { isCurrent, isDisplaced, isSameVersion, wantedRevision } from '../../spec/revision.js';
-import { slotsOf } from '../../spec/spec.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { findReplacement } from '../peers/membership.js';
-import type { Step } from '../step.js';
-import { goesFirst } from './rejected.js';
+import { liveMembers } from '../../gossip/gossip.ts';
+import type { Meta } from '../../gossip/member.ts';
+import { formerVersion, releaseState } from '../../release/record.ts';
+import { isRollback } from '../../release/rollout.ts';
+import { surgeWithinLimits, withinLimits } from '../../release/surge.ts';
+import type { Provisioning } from '../../slots/provisioning-state.ts';
+import { isSpotQuota } from '../../slots/refusal.ts';
+import { isCurrent, isDisplaced, isSameVersion, wantedRevision } from '../../spec/revision.ts';
+import { slotsOf } from '../../spec/spec.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { findReplacement } from '../peers/membership.ts';
+import type { Step } from '../step.ts';
+import { goesFirst } from './rejected.ts';
 
 /**
  * A rollback does not wait for one trial node, because its version has worked before and the deployed one may be doing

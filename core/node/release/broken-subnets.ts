@@ -1,8 +1,8 @@
 /** Keeps the list of broken subnets in the release record: see release/subnets.ts. */
-import { liveMembers } from '../../gossip/gossip.js';
-import { type BrokenSubnet, lastTrial, releaseState } from '../../release/record.js';
-import { addedSubnets } from '../../release/subnets.js';
-import type { ReadonlyState } from '../access.js';
+import { liveMembers } from '../../gossip/gossip.ts';
+import { type BrokenSubnet, lastTrial, releaseState } from '../../release/record.ts';
+import { addedSubnets } from '../../release/subnets.ts';
+import type { ReadonlyState } from '../access.ts';
 
 /**
  * Returns the list after this node's changes, or null if it has none. A failure counts against a subnet only once the

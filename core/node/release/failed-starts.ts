@@ -1,12 +1,12 @@
 /** Tells the cluster that a fallback cannot start, so that the next launch uses another version: see release/fallback.ts. */
-import type { NodeView } from '../../cloud/calls.js';
-import { lastFailedStart, withFailedStarts } from '../../release/fallback.js';
-import { fallbackVersions, type ReleaseRecord } from '../../release/record.js';
-import { wasLaunchedWith } from '../../release/versions.js';
-import { failedStarts } from '../../slots/nodes.js';
-import { isSameVersion } from '../../spec/revision.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import type { Step } from '../step.js';
+import type { NodeView } from '../../cloud/calls.ts';
+import { lastFailedStart, withFailedStarts } from '../../release/fallback.ts';
+import { fallbackVersions, type ReleaseRecord } from '../../release/record.ts';
+import { wasLaunchedWith } from '../../release/versions.ts';
+import { failedStarts } from '../../slots/nodes.ts';
+import { isSameVersion } from '../../spec/revision.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import type { Step } from '../step.ts';
 
 /** A node that does not boot cannot report that, so the node that has launched it does. */
 export function noteEndedLaunch({ spec, release }: Writable<'release'>, node: NodeView, step: Step): void {

@@ -5,21 +5,21 @@
  * One node can be sick, and one zone can be broken. So the version fails only if it keeps failing on a share of its
  * nodes, at least two, and not just in one zone. Interruptions and shortages report nothing.
  */
-import { liveMembers } from '../../gossip/gossip.js';
-import type { Meta } from '../../gossip/member.js';
-import type { RolloutEvent } from '../../release/rollout-events.js';
-import { MAX_FAILURES, type NodeFailure, type Rollout } from '../../release/rollout-format.js';
-import { isCurrent } from '../../spec/revision.js';
-import { sumOf } from '../../sum.js';
-import { countText } from '../../text/format.js';
-import { after } from '../../time.js';
-import type { ReadonlyState } from '../access.js';
-import { failsAtLoadBalancer } from '../health/targets.js';
-import { shouldRunHere } from '../replicas/replicas.js';
-import { runsEverywhere } from '../replicas/reported-replicas.js';
-import type { Step } from '../step.js';
-import type { HealthHistory, RolloutWatch } from './rollout-state.js';
-import { type Finding, MAX_EXITS } from './trial.js';
+import { liveMembers } from '../../gossip/gossip.ts';
+import type { Meta } from '../../gossip/member.ts';
+import type { RolloutEvent } from '../../release/rollout-events.ts';
+import { MAX_FAILURES, type NodeFailure, type Rollout } from '../../release/rollout-format.ts';
+import { isCurrent } from '../../spec/revision.ts';
+import { sumOf } from '../../sum.ts';
+import { countText } from '../../text/format.ts';
+import { after } from '../../time.ts';
+import type { ReadonlyState } from '../access.ts';
+import { failsAtLoadBalancer } from '../health/targets.ts';
+import { shouldRunHere } from '../replicas/replicas.ts';
+import { runsEverywhere } from '../replicas/reported-replicas.ts';
+import type { Step } from '../step.ts';
+import type { HealthHistory, RolloutWatch } from './rollout-state.ts';
+import { type Finding, MAX_EXITS } from './trial.ts';
 
 const FAILING_SHARE = 1 / 3;
 const MIN_FAILING_NODES = 2;

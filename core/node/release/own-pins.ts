@@ -1,9 +1,9 @@
 /** Adds the images and models that this node runs to the release record: see release/pins.ts. */
-import { pinnedVersion, withOwnPins } from '../../release/pins.js';
-import type { Pins, VersionPins } from '../../release/proven-version.js';
-import { isProofOf, type ProvenVersion, type ReleaseRecord } from '../../release/record.js';
-import { digestOf, isCurrent } from '../../spec/revision.js';
-import type { ReadonlyState } from '../access.js';
+import { pinnedVersion, withOwnPins } from '../../release/pins.ts';
+import type { Pins, VersionPins } from '../../release/proven-version.ts';
+import { isProofOf, type ProvenVersion, type ReleaseRecord } from '../../release/record.ts';
+import { digestOf, isCurrent } from '../../spec/revision.ts';
+import type { ReadonlyState } from '../access.ts';
 
 const ownPins = ({ workloads }: ReadonlyState): Pins =>
   Object.assign({}, ...[...workloads.values()].map(({ status }) => (status.health === 'healthy' ? status.pins : null)));

@@ -2,17 +2,17 @@
  * Lets the nodes that are down take a proven version together, instead of one slot at a time. They serve nothing, so
  * their replacement takes nothing away. A node that boots or runs tasks waits for its turn in rolling-update.ts.
  */
-import { liveMembers } from '../../gossip/gossip.js';
-import { releaseState } from '../../release/record.js';
-import { MAX_TOGETHER } from '../../release/surge.js';
-import { isCurrent } from '../../spec/revision.js';
-import { slotsOf } from '../../spec/spec.js';
-import { after } from '../../time.js';
-import type { ReadonlyState } from '../access.js';
-import { countRunningTasks } from '../health/workload-health.js';
-import { CRASH_LOOP_EXITS } from '../peers/own-tags.js';
-import { requestedReplicas } from '../replicas/replica-layout.js';
-import type { Step } from '../step.js';
+import { liveMembers } from '../../gossip/gossip.ts';
+import { releaseState } from '../../release/record.ts';
+import { MAX_TOGETHER } from '../../release/surge.ts';
+import { isCurrent } from '../../spec/revision.ts';
+import { slotsOf } from '../../spec/spec.ts';
+import { after } from '../../time.ts';
+import type { ReadonlyState } from '../access.ts';
+import { countRunningTasks } from '../health/workload-health.ts';
+import { CRASH_LOOP_EXITS } from '../peers/own-tags.ts';
+import { requestedReplicas } from '../replicas/replica-layout.ts';
+import type { Step } from '../step.ts';
 
 /**
  * Returns how this outdated, broken node gets its replacement now, or null if it waits for its turn:

@@ -6,17 +6,17 @@
  *   ones (scaling/stand-ins.ts).
  * - The limits of the cluster leave no room for its surge. A draining node does not count toward them, as in recovery.ts.
  */
-import { liveMembers } from '../../gossip/gossip.js';
-import type { Meta } from '../../gossip/member.js';
-import { releaseState } from '../../release/record.js';
-import { leavesFirst } from '../../release/rollout.js';
-import { missingSurge } from '../../release/surge.js';
-import { isRejected, rejectedVersion } from '../../release/verdicts.js';
-import { isCurrent } from '../../spec/revision.js';
-import { isPaused, runsTasks, slotsOf } from '../../spec/spec.js';
-import type { ReadonlyState } from '../access.js';
-import { requestedReplicas } from '../replicas/replica-layout.js';
-import type { Step } from '../step.js';
+import { liveMembers } from '../../gossip/gossip.ts';
+import type { Meta } from '../../gossip/member.ts';
+import { releaseState } from '../../release/record.ts';
+import { leavesFirst } from '../../release/rollout.ts';
+import { missingSurge } from '../../release/surge.ts';
+import { isRejected, rejectedVersion } from '../../release/verdicts.ts';
+import { isCurrent } from '../../spec/revision.ts';
+import { isPaused, runsTasks, slotsOf } from '../../spec/spec.ts';
+import type { ReadonlyState } from '../access.ts';
+import { requestedReplicas } from '../replicas/replica-layout.ts';
+import type { Step } from '../step.ts';
 
 export const goesFirst = ({ spec, release }: ReadonlyState, { revision }: Pick<Meta, 'revision'>): boolean =>
   leavesFirst(revision, spec, release.record);

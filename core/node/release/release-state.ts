@@ -1,7 +1,7 @@
-import type { ReleaseRecord } from '../../release/record.js';
-import type { MonoMs, WallMs } from '../../time.js';
-import { LONG_AGO } from '../step.js';
-import type { RolloutWatch } from './rollout-state.js';
+import type { ReleaseRecord } from '../../release/record.ts';
+import type { MonoMs, WallMs } from '../../time.ts';
+import { LONG_AGO } from '../step.ts';
+import type { RolloutWatch } from './rollout-state.ts';
 
 /** This node's part in proving a new version: see release.ts. */
 export class ReleaseProgress {

@@ -12,9 +12,9 @@
  * version of the spec.
  */
 
-import type { Outcome } from '../../cloud/calls.js';
-import { liveMembers } from '../../gossip/gossip.js';
-import { withFailedStarts } from '../../release/fallback.js';
+import type { Outcome } from '../../cloud/calls.ts';
+import { liveMembers } from '../../gossip/gossip.ts';
+import { withFailedStarts } from '../../release/fallback.ts';
 import {
   EMPTY_RECORD,
   isProofOf,
@@ -22,7 +22,7 @@ import {
   type ReleaseRecord,
   releaseState,
   releaseText,
-} from '../../release/record.js';
+} from '../../release/record.ts';
 import {
   activeRollout,
   hasFailedAsRestored,
@@ -31,33 +31,33 @@ import {
   lacksRollout,
   needsRollout,
   rolloutState,
-} from '../../release/rollout.js';
-import { advanceRollout, withNewVerdicts } from '../../release/rollout-events.js';
-import { type JudgedVersion, standingVersion, withAccepted } from '../../release/verdicts.js';
-import { hasWorked, subnetsOf } from '../../release/versions.js';
-import { randomInt } from '../../rng.js';
-import { isCurrent, isDisplaced, storedWorkloads, wantedRevision } from '../../spec/revision.js';
-import { runsOnlyTasks } from '../../spec/spec.js';
-import { after, wallMs } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { noteAwsTime } from '../aws-time.js';
-import { isCallPending, sendCall } from '../calls.js';
-import { isCanary } from '../health/canary-state.js';
-import { findUnconfirmedTarget, pollTargetHealth } from '../health/target-health.js';
-import { workloadHealth } from '../health/workload-health.js';
-import { isPoller, othersInSlot } from '../peers/membership.js';
-import { areReplicasCurrent } from '../replicas/replica-layout.js';
-import { isSizeOutdated } from '../scaling/size-record.js';
-import type { Step } from '../step.js';
-import { changedBrokenSubnets } from './broken-subnets.js';
-import { startsFallback, withReportedStarts } from './failed-starts.js';
-import { pinsOfProof, withReportedPins } from './own-pins.js';
-import { isRollbackDue } from './rollback.js';
-import { recordTimeMs, rolloutToWrite, startEvent, watchRollout, withKnownAlarms } from './rollout-watch.js';
-import { withVacatedSlot } from './room.js';
-import { specReadSpreadMs } from './spec-watch.js';
-import { findOwnProblem, trialToReport } from './trial.js';
-import { trialTimeMs } from './trial-time.js';
+} from '../../release/rollout.ts';
+import { advanceRollout, withNewVerdicts } from '../../release/rollout-events.ts';
+import { type JudgedVersion, standingVersion, withAccepted } from '../../release/verdicts.ts';
+import { hasWorked, subnetsOf } from '../../release/versions.ts';
+import { randomInt } from '../../rng.ts';
+import { isCurrent, isDisplaced, storedWorkloads, wantedRevision } from '../../spec/revision.ts';
+import { runsOnlyTasks } from '../../spec/spec.ts';
+import { after, wallMs } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { noteAwsTime } from '../aws-time.ts';
+import { isCallPending, sendCall } from '../calls.ts';
+import { isCanary } from '../health/canary-state.ts';
+import { findUnconfirmedTarget, pollTargetHealth } from '../health/target-health.ts';
+import { workloadHealth } from '../health/workload-health.ts';
+import { isPoller, othersInSlot } from '../peers/membership.ts';
+import { areReplicasCurrent } from '../replicas/replica-layout.ts';
+import { isSizeOutdated } from '../scaling/size-record.ts';
+import type { Step } from '../step.ts';
+import { changedBrokenSubnets } from './broken-subnets.ts';
+import { startsFallback, withReportedStarts } from './failed-starts.ts';
+import { pinsOfProof, withReportedPins } from './own-pins.ts';
+import { isRollbackDue } from './rollback.ts';
+import { recordTimeMs, rolloutToWrite, startEvent, watchRollout, withKnownAlarms } from './rollout-watch.ts';
+import { withVacatedSlot } from './room.ts';
+import { specReadSpreadMs } from './spec-watch.ts';
+import { findOwnProblem, trialToReport } from './trial.ts';
+import { trialTimeMs } from './trial-time.ts';
 
 /** Follows this node's trial, and keeps the release record up to date. */
 export function reconcileRelease(state: Writable<'release' | 'targets' | 'calls' | 'update'>, step: Step): void {

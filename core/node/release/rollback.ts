@@ -2,13 +2,13 @@
  * A halted update waits for the next deployment, because its version may be bad. A rollback cannot wait: its version has
  * worked, nobody will deploy it again, and the nodes that remain have the rejected one. So it backs off like a repair.
  */
-import { releaseState } from '../../release/record.js';
-import { isRestored } from '../../release/rollout.js';
-import { pauseAfterFailuresMs } from '../../slots/nodes.js';
-import { isSameVersion, wantedRevision } from '../../spec/revision.js';
-import { after } from '../../time.js';
-import type { ReadonlyState } from '../access.js';
-import type { Step } from '../step.js';
+import { releaseState } from '../../release/record.ts';
+import { isRestored } from '../../release/rollout.ts';
+import { pauseAfterFailuresMs } from '../../slots/nodes.ts';
+import { isSameVersion, wantedRevision } from '../../spec/revision.ts';
+import { after } from '../../time.ts';
+import type { ReadonlyState } from '../access.ts';
+import type { Step } from '../step.ts';
 
 /** True if this node has halted a rollback, and its pause is over. */
 export function isRollbackDue({ update, spec, release, revision }: ReadonlyState, step: Step): boolean {

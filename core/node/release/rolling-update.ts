@@ -11,31 +11,31 @@
  * followed by one in another zone.
  */
 
-import { STALE_VIEW_MS } from '../../gossip/gossip.js';
-import type { Member } from '../../gossip/member.js';
-import { releaseState } from '../../release/record.js';
-import { trialTimeoutMs } from '../../spec/policy.js';
-import { isCurrent, wantedRevision } from '../../spec/revision.js';
-import { slotsOf } from '../../spec/spec.js';
-import { after, NEVER } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import type { RollingUpdate } from '../drain/disruption-state.js';
-import { type LeaveFields, leave } from '../drain/draining.js';
-import { replacementSettledMs } from '../drain/interruption.js';
-import { blockDisruption, isDisruptionAllowed } from '../drain/safety.js';
-import { isCanary } from '../health/canary-state.js';
-import { isBroken, workloadHealth } from '../health/workload-health.js';
-import { launchOwnReplacement } from '../launch/own-replacement.js';
-import { haltUpdate } from '../launch/provisioning.js';
-import { hasOtherZoneToTry } from '../launch/zones.js';
-import { everySlotServes, findReplacement, hasWorkingPredecessor, predecessors } from '../peers/membership.js';
-import { requestedReplicas } from '../replicas/replica-layout.js';
-import type { Step } from '../step.js';
-import { batchSize, isBatchFull, mustWaitForPeers, releaseObsoleteReplacement, shrinkRefusedBatch } from './batch.js';
-import { recoveryOf } from './recovery.js';
-import { drainsBeforeReplacement, goesFirst } from './rejected.js';
-import { isRollbackDue } from './rollback.js';
-import { makeRoom } from './room.js';
+import { STALE_VIEW_MS } from '../../gossip/gossip.ts';
+import type { Member } from '../../gossip/member.ts';
+import { releaseState } from '../../release/record.ts';
+import { trialTimeoutMs } from '../../spec/policy.ts';
+import { isCurrent, wantedRevision } from '../../spec/revision.ts';
+import { slotsOf } from '../../spec/spec.ts';
+import { after, NEVER } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import type { RollingUpdate } from '../drain/disruption-state.ts';
+import { type LeaveFields, leave } from '../drain/draining.ts';
+import { replacementSettledMs } from '../drain/interruption.ts';
+import { blockDisruption, isDisruptionAllowed } from '../drain/safety.ts';
+import { isCanary } from '../health/canary-state.ts';
+import { isBroken, workloadHealth } from '../health/workload-health.ts';
+import { launchOwnReplacement } from '../launch/own-replacement.ts';
+import { haltUpdate } from '../launch/provisioning.ts';
+import { hasOtherZoneToTry } from '../launch/zones.ts';
+import { everySlotServes, findReplacement, hasWorkingPredecessor, predecessors } from '../peers/membership.ts';
+import { requestedReplicas } from '../replicas/replica-layout.ts';
+import type { Step } from '../step.ts';
+import { batchSize, isBatchFull, mustWaitForPeers, releaseObsoleteReplacement, shrinkRefusedBatch } from './batch.ts';
+import { recoveryOf } from './recovery.ts';
+import { drainsBeforeReplacement, goesFirst } from './rejected.ts';
+import { isRollbackDue } from './rollback.ts';
+import { makeRoom } from './room.ts';
 
 /** Carries out this node's part in a rolling update, if the node is outdated. */
 export function reconcileUpdate(

@@ -1,8 +1,8 @@
-import type { AlarmView } from '../../cloud/calls.js';
-import type { RolloutEvent } from '../../release/rollout-events.js';
-import type { NodeFailure } from '../../release/rollout-format.js';
-import type { MonoMs, WallMs } from '../../time.js';
-import { LONG_AGO } from '../step.js';
+import type { AlarmView } from '../../cloud/calls.ts';
+import type { RolloutEvent } from '../../release/rollout-events.ts';
+import type { NodeFailure } from '../../release/rollout-format.ts';
+import type { MonoMs, WallMs } from '../../time.ts';
+import { LONG_AGO } from '../step.ts';
 
 /** What this node has seen of one rollout: see rollout-watch.ts and late-failures.ts. */
 export class RolloutWatch {

@@ -4,17 +4,17 @@
  * release.ts writes what this file decides, on condition that the record has not changed.
  */
 
-import type { AlarmView, Outcome } from '../../cloud/calls.js';
-import { liveMembers } from '../../gossip/gossip.js';
-import type { Member } from '../../gossip/member.js';
+import type { AlarmView, Outcome } from '../../cloud/calls.ts';
+import { liveMembers } from '../../gossip/gossip.ts';
+import type { Member } from '../../gossip/member.ts';
 import {
   alarmReason,
   classifyAlarms,
   failingAlarms,
   hasSameAlarmLists,
   type JudgedRollout,
-} from '../../release/alarms.js';
-import { isProofOf, type ReleaseRecord } from '../../release/record.js';
+} from '../../release/alarms.ts';
+import { isProofOf, type ReleaseRecord } from '../../release/record.ts';
 import {
   activeRollout,
   currentRollout,
@@ -23,32 +23,32 @@ import {
   isRestored,
   type RolloutState,
   rolloutState,
-} from '../../release/rollout.js';
-import { advanceRollout, hasRejectedRun, type RolloutEvent, type RolloutStart } from '../../release/rollout-events.js';
-import { MAX_LINE_LENGTH, type Rollout } from '../../release/rollout-format.js';
-import { hasWorked } from '../../release/versions.js';
-import { rendezvousRank } from '../../rng.js';
-import { findNodes, isLiveNode } from '../../slots/nodes.js';
-import { alarmsOf, isWatched, requiresAlarms } from '../../spec/deployment.js';
-import { isCurrent, isSameVersion, wantedRevision } from '../../spec/revision.js';
-import type { Spec } from '../../spec/spec.js';
-import { after, type WallMs, wallMs } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { awsTimeMs } from '../aws-time.js';
-import { isCallPending, sendCall } from '../calls.js';
-import { isCanary } from '../health/canary-state.js';
-import { workloadHealth } from '../health/workload-health.js';
-import type { Step } from '../step.js';
+} from '../../release/rollout.ts';
+import { advanceRollout, hasRejectedRun, type RolloutEvent, type RolloutStart } from '../../release/rollout-events.ts';
+import { MAX_LINE_LENGTH, type Rollout } from '../../release/rollout-format.ts';
+import { hasWorked } from '../../release/versions.ts';
+import { rendezvousRank } from '../../rng.ts';
+import { findNodes, isLiveNode } from '../../slots/nodes.ts';
+import { alarmsOf, isWatched, requiresAlarms } from '../../spec/deployment.ts';
+import { isCurrent, isSameVersion, wantedRevision } from '../../spec/revision.ts';
+import type { Spec } from '../../spec/spec.ts';
+import { after, type WallMs, wallMs } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { awsTimeMs } from '../aws-time.ts';
+import { isCallPending, sendCall } from '../calls.ts';
+import { isCanary } from '../health/canary-state.ts';
+import { workloadHealth } from '../health/workload-health.ts';
+import type { Step } from '../step.ts';
 import {
   hasOutdatedMember,
   hasSlotWithoutMember,
   noteObservation,
   observationEvent,
   servesEverywhere,
-} from './bake-time.js';
-import { failureEvent, isSharedWithFormerVersion, judgeFailures, trackFailures } from './late-failures.js';
-import { RolloutWatch } from './rollout-state.js';
-import { type Finding, fetchLogTail } from './trial.js';
+} from './bake-time.ts';
+import { failureEvent, isSharedWithFormerVersion, judgeFailures, trackFailures } from './late-failures.ts';
+import { RolloutWatch } from './rollout-state.ts';
+import { type Finding, fetchLogTail } from './trial.ts';
 
 /** With a second watcher, a node that cannot reach CloudWatch or S3 delays nothing. */
 const WATCHERS = 2;

@@ -5,20 +5,20 @@
  * An empty slot normally gets the fallback version. So before a trial, the node first names its slot in the release record,
  * and whoever fills that slot then launches the spec's version (release/versions.ts). Only one slot does this.
  */
-import { liveMembers } from '../../gossip/gossip.js';
-import { formerVersion, type ReleaseRecord, releaseState } from '../../release/record.js';
-import { vacatedSlot } from '../../release/versions.js';
-import type { Provisioning } from '../../slots/provisioning-state.js';
-import { wantedRevision } from '../../spec/revision.js';
-import { isPaused } from '../../spec/spec.js';
-import { after } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { type LeaveFields, leave } from '../drain/draining.js';
-import { countRunningTasks, isBroken } from '../health/workload-health.js';
-import { everySlotServes, findReplacement } from '../peers/membership.js';
-import type { Step } from '../step.js';
-import { isBooting } from './recovery.js';
-import { goesFirst } from './rejected.js';
+import { liveMembers } from '../../gossip/gossip.ts';
+import { formerVersion, type ReleaseRecord, releaseState } from '../../release/record.ts';
+import { vacatedSlot } from '../../release/versions.ts';
+import type { Provisioning } from '../../slots/provisioning-state.ts';
+import { wantedRevision } from '../../spec/revision.ts';
+import { isPaused } from '../../spec/spec.ts';
+import { after } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { type LeaveFields, leave } from '../drain/draining.ts';
+import { countRunningTasks, isBroken } from '../health/workload-health.ts';
+import { everySlotServes, findReplacement } from '../peers/membership.ts';
+import type { Step } from '../step.ts';
+import { isBooting } from './recovery.ts';
+import { goesFirst } from './rejected.ts';
 
 /** Returns the launch of this node's replacement if a quota keeps refusing it, and the node may make room for it. */
 function blockedLaunch(state: ReadonlyState, step: Step): Provisioning | null {

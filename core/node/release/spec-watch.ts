@@ -5,22 +5,22 @@
  * SSM counts from 1 again if the parameter is deleted and restored. So the time of the write decides which of two specs
  * is newer, and the version only if their times are close or unknown.
  */
-import { cachedForLast } from '../../cached.js';
-import type { Outcome } from '../../cloud/calls.js';
-import { gossipHealth, liveMembers } from '../../gossip/gossip.js';
-import { randomInt } from '../../rng.js';
-import { sizedSpec } from '../../scaling/size.js';
-import { parseSpec } from '../../spec/parse.js';
-import { keptSize } from '../../spec/size-override.js';
-import { type Spec, specParameterName } from '../../spec/spec.js';
-import { after } from '../../time.js';
-import { MINUTE_MS, SECOND_MS } from '../../units.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { isCallPending, sendCall } from '../calls.js';
-import { addNewTargets } from '../health/targets.js';
-import { isPoller } from '../peers/membership.js';
-import { isSizeOutdated, startScaling } from '../scaling/size-record.js';
-import type { Step } from '../step.js';
+import { cachedForLast } from '../../cached.ts';
+import type { Outcome } from '../../cloud/calls.ts';
+import { gossipHealth, liveMembers } from '../../gossip/gossip.ts';
+import { randomInt } from '../../rng.ts';
+import { sizedSpec } from '../../scaling/size.ts';
+import { parseSpec } from '../../spec/parse.ts';
+import { keptSize } from '../../spec/size-override.ts';
+import { type Spec, specParameterName } from '../../spec/spec.ts';
+import { after } from '../../time.ts';
+import { MINUTE_MS, SECOND_MS } from '../../units.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { isCallPending, sendCall } from '../calls.ts';
+import { addNewTargets } from '../health/targets.ts';
+import { isPoller } from '../peers/membership.ts';
+import { isSizeOutdated, startScaling } from '../scaling/size-record.ts';
+import type { Step } from '../step.ts';
 
 const parsePolledSpec = cachedForLast(parseSpec);
 

@@ -1,5 +1,5 @@
-import { standingVersion } from '../../release/verdicts.js';
-import type { ReadonlyState } from '../access.js';
+import { standingVersion } from '../../release/verdicts.ts';
+import type { ReadonlyState } from '../access.ts';
 
 /**
  * How long the spec's version must stay healthy to prove itself. The user's trial time does not delay a rollback. Nor

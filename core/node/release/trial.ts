@@ -6,22 +6,22 @@
  * another zone. The second failure is final.
  */
 
-import { liveMembers } from '../../gossip/gossip.js';
-import { lastTrial, MAX_LOG_LINES, releaseState, type Trial } from '../../release/record.js';
-import { MAX_LINE_LENGTH } from '../../release/rollout-format.js';
-import { vacatedSlot } from '../../release/versions.js';
-import { isCurrent, wantedRevision } from '../../spec/revision.js';
-import { countText } from '../../text/format.js';
-import { after, type MonoMs } from '../../time.js';
-import { SECOND_MS } from '../../units.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { describeTargetHealth, findUnconfirmedTarget } from '../health/target-health.js';
-import type { WorkloadState } from '../health/workload-state.js';
-import { hasSeveralZonesToTry } from '../launch/zones.js';
-import { shouldRunHere } from '../replicas/replicas.js';
-import { runsEverywhere } from '../replicas/reported-replicas.js';
-import type { Step } from '../step.js';
-import { isOutdatedReplacement } from './rolling-update.js';
+import { liveMembers } from '../../gossip/gossip.ts';
+import { lastTrial, MAX_LOG_LINES, releaseState, type Trial } from '../../release/record.ts';
+import { MAX_LINE_LENGTH } from '../../release/rollout-format.ts';
+import { vacatedSlot } from '../../release/versions.ts';
+import { isCurrent, wantedRevision } from '../../spec/revision.ts';
+import { countText } from '../../text/format.ts';
+import { after, type MonoMs } from '../../time.ts';
+import { SECOND_MS } from '../../units.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { describeTargetHealth, findUnconfirmedTarget } from '../health/target-health.ts';
+import type { WorkloadState } from '../health/workload-state.ts';
+import { hasSeveralZonesToTry } from '../launch/zones.ts';
+import { shouldRunHere } from '../replicas/replicas.ts';
+import { runsEverywhere } from '../replicas/reported-replicas.ts';
+import type { Step } from '../step.ts';
+import { isOutdatedReplacement } from './rolling-update.ts';
 
 /** A version fails before the boot timeout if a workload has exited this many times in a row. */
 export const MAX_EXITS = 3;

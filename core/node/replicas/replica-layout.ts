@@ -2,24 +2,24 @@
  * Computes which nodes should run which replicas (core/placement), and answers the questions that drains and releases
  * ask about that layout. replicas.ts acts on it.
  */
-import { cached } from '../../cached.js';
-import { liveMembers } from '../../gossip/gossip.js';
-import type { Member } from '../../gossip/member.js';
-import { placeReplicas, type ReplicaLayout, type ReplicaRequest } from '../../placement/replicas.js';
-import { digestOf, isCurrent } from '../../spec/revision.js';
-import { type Spec, slotsOf } from '../../spec/spec.js';
-import type { MonoMs } from '../../time.js';
-import type { ReadonlyState } from '../access.js';
-import { failsAtLoadBalancer } from '../health/targets.js';
-import { isRunning } from '../health/workload-state.js';
+import { cached } from '../../cached.ts';
+import { liveMembers } from '../../gossip/gossip.ts';
+import type { Member } from '../../gossip/member.ts';
+import { placeReplicas, type ReplicaLayout, type ReplicaRequest } from '../../placement/replicas.ts';
+import { digestOf, isCurrent } from '../../spec/revision.ts';
+import { type Spec, slotsOf } from '../../spec/spec.ts';
+import type { MonoMs } from '../../time.ts';
+import type { ReadonlyState } from '../access.ts';
+import { failsAtLoadBalancer } from '../health/targets.ts';
+import { isRunning } from '../health/workload-state.ts';
 import {
   healthyReplicaNames,
   recordedNames,
   runningReplicaNames,
   runsEverywhere,
   workloadNames,
-} from './reported-replicas.js';
-import { isFallbackNode, isWithdrawn, shouldMoveToNewestVersion } from './singletons.js';
+} from './reported-replicas.ts';
+import { isFallbackNode, isWithdrawn, shouldMoveToNewestVersion } from './singletons.ts';
 
 /** The spec's workloads that have a number of replicas, with the memory that each replica needs. */
 export const requestedReplicas = cached((spec: Spec): readonly ReplicaRequest[] =>

@@ -1,7 +1,7 @@
-import type { ReplicaLayout } from '../../placement/replicas.js';
-import type { Spec } from '../../spec/spec.js';
-import type { MonoMs } from '../../time.js';
-import type { Singleton } from './singleton-state.js';
+import type { ReplicaLayout } from '../../placement/replicas.ts';
+import type { Spec } from '../../spec/spec.ts';
+import type { MonoMs } from '../../time.ts';
+import type { Singleton } from './singleton-state.ts';
 
 /** This node's part in the placement of replicas: see replicas.ts. The maps are keyed by workload name. */
 export class ReplicaState {

@@ -8,24 +8,24 @@
  * moment, and a new member knows few others. singletons.ts describes the differences for workloads that must never run
  * twice.
  */
-import { signalAfterMs } from '../../drain/plan.js';
-import { liveMembers } from '../../gossip/gossip.js';
-import type { ReplicaRequest } from '../../placement/replicas.js';
-import { digestOf, isCurrent, workloadsDigest } from '../../spec/revision.js';
-import { after, earliest, type MonoMs, NEVER } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { changeRegistration } from '../health/targets.js';
-import { NOT_STARTED, type WorkloadState } from '../health/workload-state.js';
-import type { Step } from '../step.js';
-import { assignedNodes, computeLayout, isServedElsewhere, isUnrecorded, requestedReplicas } from './replica-layout.js';
+import { signalAfterMs } from '../../drain/plan.ts';
+import { liveMembers } from '../../gossip/gossip.ts';
+import type { ReplicaRequest } from '../../placement/replicas.ts';
+import { digestOf, isCurrent, workloadsDigest } from '../../spec/revision.ts';
+import { after, earliest, type MonoMs, NEVER } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { changeRegistration } from '../health/targets.ts';
+import { NOT_STARTED, type WorkloadState } from '../health/workload-state.ts';
+import type { Step } from '../step.ts';
+import { assignedNodes, computeLayout, isServedElsewhere, isUnrecorded, requestedReplicas } from './replica-layout.ts';
 import {
   hasReplicas,
   ownReplicaReport,
   recordedNames,
   runningReplicaNames,
   runsEverywhere,
-} from './reported-replicas.js';
-import { mayHandOver, requestLock, trackSingletons } from './singletons.js';
+} from './reported-replicas.ts';
+import { mayHandOver, requestLock, trackSingletons } from './singletons.ts';
 
 /** The fields that starting or stopping a replica changes. */
 type ReplicaFields = 'replicas' | 'workloads' | 'targets' | 'calls';

@@ -2,13 +2,13 @@
  * Writes and reads the replicas in gossip records. A record lists them as bit masks, with one bit for each workload in
  * the spec of the member's revision. To read a mask, a node must therefore know that revision's workloads.
  */
-import type { Member, Meta } from '../../gossip/member.js';
-import { acceptedVersions } from '../../release/verdicts.js';
-import { digestOf } from '../../spec/revision.js';
-import type { Spec } from '../../spec/spec.js';
-import type { ReadonlyState } from '../access.js';
-import { isInSpec } from '../health/targets.js';
-import { isRunning } from '../health/workload-state.js';
+import type { Member, Meta } from '../../gossip/member.ts';
+import { acceptedVersions } from '../../release/verdicts.ts';
+import { digestOf } from '../../spec/revision.ts';
+import type { Spec } from '../../spec/spec.ts';
+import type { ReadonlyState } from '../access.ts';
+import { isInSpec } from '../health/targets.ts';
+import { isRunning } from '../health/workload-state.ts';
 
 /** True if the spec gives the workload a number of replicas. */
 export const hasReplicas = (spec: Spec, name: string): boolean =>

@@ -8,18 +8,18 @@
  * - Another node takes the lock away only if EC2 reports that the holder has ended. The lock does not expire, so an S3
  *   outage stops no workload, and a holder makes no calls to keep it.
  */
-import type { Outcome } from '../../cloud/calls.js';
-import { FORMAT } from '../../formats.js';
-import { member } from '../../gossip/gossip.js';
-import { invariant } from '../../invariant.js';
-import { isObject, jsonIn } from '../../text/json.js';
-import { after } from '../../time.js';
-import { MINUTE_MS } from '../../units.js';
-import type { Writable } from '../access.js';
-import { isCallPending, sendCall } from '../calls.js';
-import type { Step } from '../step.js';
-import type { Singleton, StoredLock } from './singleton-state.js';
-import { runsOnPeer } from './singletons.js';
+import type { Outcome } from '../../cloud/calls.ts';
+import { FORMAT } from '../../formats.ts';
+import { member } from '../../gossip/gossip.ts';
+import { invariant } from '../../invariant.ts';
+import { isObject, jsonIn } from '../../text/json.ts';
+import { after } from '../../time.ts';
+import { MINUTE_MS } from '../../units.ts';
+import type { Writable } from '../access.ts';
+import { isCallPending, sendCall } from '../calls.ts';
+import type { Step } from '../step.ts';
+import type { Singleton, StoredLock } from './singleton-state.ts';
+import { runsOnPeer } from './singletons.ts';
 
 /**
  * EC2 lists a new instance late, and forgets an ended one. If EC2 does not know the holder of a lock that is this old,

@@ -1,5 +1,5 @@
-import type { MonoMs, WallMs } from '../../time.js';
-import { LONG_AGO } from '../step.js';
+import type { MonoMs, WallMs } from '../../time.ts';
+import { LONG_AGO } from '../step.ts';
 
 /** A singleton's lock, as it is stored in S3. */
 export interface StoredLock {

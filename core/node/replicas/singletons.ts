@@ -9,19 +9,19 @@
  * - If the new version fails, the singleton returns to a node of the former version.
  */
 
-import { liveMembers } from '../../gossip/gossip.js';
-import type { Member } from '../../gossip/member.js';
-import { releaseState } from '../../release/record.js';
-import { trialTimeoutMs } from '../../spec/policy.js';
-import { isCurrent } from '../../spec/revision.js';
-import type { WorkloadSpec } from '../../spec/spec.js';
-import { after, type MonoMs } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { failsAtLoadBalancer } from '../health/targets.js';
-import { trialTimeMs } from '../release/trial-time.js';
-import type { Step } from '../step.js';
-import { healthyReplicaNames, runningReplicaNames } from './reported-replicas.js';
-import { Singleton } from './singleton-state.js';
+import { liveMembers } from '../../gossip/gossip.ts';
+import type { Member } from '../../gossip/member.ts';
+import { releaseState } from '../../release/record.ts';
+import { trialTimeoutMs } from '../../spec/policy.ts';
+import { isCurrent } from '../../spec/revision.ts';
+import type { WorkloadSpec } from '../../spec/spec.ts';
+import { after, type MonoMs } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { failsAtLoadBalancer } from '../health/targets.ts';
+import { trialTimeMs } from '../release/trial-time.ts';
+import type { Step } from '../step.ts';
+import { healthyReplicaNames, runningReplicaNames } from './reported-replicas.ts';
+import { Singleton } from './singleton-state.ts';
 
 const isSingleton = (workload: WorkloadSpec): boolean => workload.kind !== 'tasks' && workload.singleton === true;
 

@@ -3,16 +3,16 @@
  * and the fallback functions launch most nodes, so only these records tell the sizer that EC2 refuses a size. A slot whose
  * node launches its own replacement counts as empty here.
  */
-import { isDenied, type SlotRecord } from '../../cloud/calls.js';
-import type { Member } from '../../gossip/member.js';
-import { type EmptySlots, hasRecentLaunch } from '../../scaling/empty-slots.js';
-import { refusalFor } from '../../slots/refusal.js';
-import { slotsOf } from '../../spec/spec.js';
-import { after } from '../../time.js';
-import { SECOND_MS } from '../../units.js';
-import type { Writable } from '../access.js';
-import { sendCall } from '../calls.js';
-import type { Step } from '../step.js';
+import { isDenied, type SlotRecord } from '../../cloud/calls.ts';
+import type { Member } from '../../gossip/member.ts';
+import { type EmptySlots, hasRecentLaunch } from '../../scaling/empty-slots.ts';
+import { refusalFor } from '../../slots/refusal.ts';
+import { slotsOf } from '../../spec/spec.ts';
+import { after } from '../../time.ts';
+import { SECOND_MS } from '../../units.ts';
+import type { Writable } from '../access.ts';
+import { sendCall } from '../calls.ts';
+import type { Step } from '../step.ts';
 
 /** A higher value leaves tasks waiting for longer in a slot that gets no node. */
 const READ_INTERVAL_MS = 4 * SECOND_MS;

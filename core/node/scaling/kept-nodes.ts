@@ -1,11 +1,11 @@
 /** Finds the nodes that stay only for tasks that cannot move, so that `synkti status` can name such a task. */
-import { PAYBACK_MS, type TaskDemand } from '../../scaling/demand.js';
-import type { LiveNode } from '../../scaling/layout.js';
-import { fitInOne, smallerThanNode } from '../../scaling/oversized.js';
-import type { Catalog } from '../../sizes/node-sizes.js';
-import type { KeptNode } from '../../spec/spec.js';
-import type { Writable } from '../access.js';
-import type { Step } from '../step.js';
+import { PAYBACK_MS, type TaskDemand } from '../../scaling/demand.ts';
+import type { LiveNode } from '../../scaling/layout.ts';
+import { fitInOne, smallerThanNode } from '../../scaling/oversized.ts';
+import type { Catalog } from '../../sizes/node-sizes.ts';
+import type { KeptNode } from '../../spec/spec.ts';
+import type { Writable } from '../access.ts';
+import type { Step } from '../step.ts';
 
 /** Every node reads the size record, so it names only this many. */
 const MAX_KEPT_NODES = 10;

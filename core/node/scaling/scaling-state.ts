@@ -1,12 +1,12 @@
-import type { SlotRecord } from '../../cloud/calls.js';
-import { createScaler, type NodeLoad } from '../../scaling/scaler.js';
-import type { SizeRecord } from '../../scaling/size.js';
-import { createSizer } from '../../scaling/sizer.js';
-import type { Offer } from '../../sizes/fit.js';
-import type { MeasuredLoad, Spec } from '../../spec/spec.js';
-import type { MonoMs } from '../../time.js';
-import type { MeasuredUsage } from '../port.js';
-import { LONG_AGO } from '../step.js';
+import type { SlotRecord } from '../../cloud/calls.ts';
+import { createScaler, type NodeLoad } from '../../scaling/scaler.ts';
+import type { SizeRecord } from '../../scaling/size.ts';
+import { createSizer } from '../../scaling/sizer.ts';
+import type { Offer } from '../../sizes/fit.ts';
+import type { MeasuredLoad, Spec } from '../../spec/spec.ts';
+import type { MonoMs } from '../../time.ts';
+import type { MeasuredUsage } from '../port.ts';
+import { LONG_AGO } from '../step.ts';
 
 /** This node's part in scaling with the load: see scaling.ts and size-record.ts. */
 export class ScalingState {

@@ -4,32 +4,32 @@
  * responders then fill the new slots, and the nodes in removed slots drain after their safety check.
  */
 
-import { liveMembers } from '../../gossip/gossip.js';
-import type { Member, Message } from '../../gossip/member.js';
-import type { ReleaseRecord } from '../../release/record.js';
-import { isRejectedRevision } from '../../release/rollout.js';
-import { poolName } from '../../safety/check.js';
-import { isLargeChange, loadTag, meanLoad } from '../../scaling/measured.js';
-import { fitsNoSize } from '../../scaling/packing.js';
-import { createScaler, type NodeLoad, type Resize, stepScaler } from '../../scaling/scaler.js';
-import { resized, type SizeRecord } from '../../scaling/size.js';
-import { createSizer } from '../../scaling/sizer.js';
-import { isSamePlan, type SlotPlan, withoutPlan } from '../../scaling/slot-plan.js';
-import { catalogOf, scaledTasks } from '../../sizes/node-sizes.js';
-import { balancesZones } from '../../slots/pools.js';
-import { isPaused, type ScalingMetric, type SizeReason, type Spec, slotsOf } from '../../spec/spec.js';
-import { NEVER } from '../../time.js';
-import { HOUR_MS } from '../../units.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { awsTimeMs } from '../aws-time.js';
-import { isCallPending } from '../calls.js';
-import { countRunningTasks, isBroken, workloadHealth } from '../health/workload-health.js';
-import { writeMeasurement, writeOwnTag } from '../peers/own-tags.js';
-import type { WorkloadStatus } from '../port.js';
-import { shouldRunHere } from '../replicas/replicas.js';
-import type { Step } from '../step.js';
-import { hasPeerWithNewerSize, nextSizeRevision, readSizeIfDue, writeSize } from './size-record.js';
-import { planForTasks, updateSmallerSizes } from './sizing.js';
+import { liveMembers } from '../../gossip/gossip.ts';
+import type { Member, Message } from '../../gossip/member.ts';
+import type { ReleaseRecord } from '../../release/record.ts';
+import { isRejectedRevision } from '../../release/rollout.ts';
+import { poolName } from '../../safety/check.ts';
+import { isLargeChange, loadTag, meanLoad } from '../../scaling/measured.ts';
+import { fitsNoSize } from '../../scaling/packing.ts';
+import { createScaler, type NodeLoad, type Resize, stepScaler } from '../../scaling/scaler.ts';
+import { resized, type SizeRecord } from '../../scaling/size.ts';
+import { createSizer } from '../../scaling/sizer.ts';
+import { isSamePlan, type SlotPlan, withoutPlan } from '../../scaling/slot-plan.ts';
+import { catalogOf, scaledTasks } from '../../sizes/node-sizes.ts';
+import { balancesZones } from '../../slots/pools.ts';
+import { isPaused, type ScalingMetric, type SizeReason, type Spec, slotsOf } from '../../spec/spec.ts';
+import { NEVER } from '../../time.ts';
+import { HOUR_MS } from '../../units.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { awsTimeMs } from '../aws-time.ts';
+import { isCallPending } from '../calls.ts';
+import { countRunningTasks, isBroken, workloadHealth } from '../health/workload-health.ts';
+import { writeMeasurement, writeOwnTag } from '../peers/own-tags.ts';
+import type { WorkloadStatus } from '../port.ts';
+import { shouldRunHere } from '../replicas/replicas.ts';
+import type { Step } from '../step.ts';
+import { hasPeerWithNewerSize, nextSizeRevision, readSizeIfDue, writeSize } from './size-record.ts';
+import { planForTasks, updateSmallerSizes } from './sizing.ts';
 
 /** The time between two load reports. A higher value delays the decision. */
 const REPORT_INTERVAL_MS = 1_000;

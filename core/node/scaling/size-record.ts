@@ -4,18 +4,18 @@
  * publishes a newer one. scaling.ts decides when to change it.
  */
 
-import type { Outcome } from '../../cloud/calls.js';
-import { liveMembers } from '../../gossip/gossip.js';
-import { randomInt } from '../../rng.js';
-import { createScaler } from '../../scaling/scaler.js';
-import { parseSize, type SizeRecord, sizedSpec, sizeText } from '../../scaling/size.js';
-import { slotsOf } from '../../spec/spec.js';
-import { after, earliest, NEVER } from '../../time.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { noteAwsTime } from '../aws-time.js';
-import { isCallPending, sendCall } from '../calls.js';
-import { isPoller } from '../peers/membership.js';
-import type { Step } from '../step.js';
+import type { Outcome } from '../../cloud/calls.ts';
+import { liveMembers } from '../../gossip/gossip.ts';
+import { randomInt } from '../../rng.ts';
+import { createScaler } from '../../scaling/scaler.ts';
+import { parseSize, type SizeRecord, sizedSpec, sizeText } from '../../scaling/size.ts';
+import { slotsOf } from '../../spec/spec.ts';
+import { after, earliest, NEVER } from '../../time.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { noteAwsTime } from '../aws-time.ts';
+import { isCallPending, sendCall } from '../calls.ts';
+import { isPoller } from '../peers/membership.ts';
+import type { Step } from '../step.ts';
 
 /** Spreads out the reads of nodes that learn of a newer size at the same time. */
 const READ_JITTER_MS = 500;

@@ -5,11 +5,11 @@
  *
  * A good node stays before one with a rejected version, and also in place of one: see release/rejected.ts.
  */
-import { liveMembers } from '../../gossip/gossip.js';
-import { slotsOf } from '../../spec/spec.js';
-import type { ReadonlyState } from '../access.js';
-import { awaitedSpec } from '../peers/membership.js';
-import { canSpareRejectedNodes, goesFirst } from '../release/rejected.js';
+import { liveMembers } from '../../gossip/gossip.ts';
+import { slotsOf } from '../../spec/spec.ts';
+import type { ReadonlyState } from '../access.ts';
+import { awaitedSpec } from '../peers/membership.ts';
+import { canSpareRejectedNodes, goesFirst } from '../release/rejected.ts';
 
 export interface StandIns {
   /** The instance IDs of the peers that stay before this node does. */

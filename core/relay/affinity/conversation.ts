@@ -5,10 +5,10 @@
  * The model and the `cache_salt` come first, because an engine separates its cache by them. It ignores `prompt_cache_key`.
  */
 
-import { sumOf } from '../../sum.js';
-import { isObject, type JsonObject } from '../../text/json.js';
-import { textOf } from '../chunks.js';
-import type { AnswerRequest } from '../request.js';
+import { sumOf } from '../../sum.ts';
+import { isObject, type JsonObject } from '../../text/json.ts';
+import { textOf } from '../chunks.ts';
+import type { AnswerRequest } from '../request.ts';
 
 export interface Prefix {
   /** It has the length beside the checksum, because 32 bits would collide among the prefixes that a relay knows. */

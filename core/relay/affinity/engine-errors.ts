@@ -4,9 +4,9 @@
  * it is charged for the requests that it would have got by turns.
  */
 
-import { sumOf } from '../../sum.js';
-import type { MonoMs } from '../../time.js';
-import { SECOND_MS } from '../../units.js';
+import { sumOf } from '../../sum.ts';
+import type { MonoMs } from '../../time.ts';
+import { SECOND_MS } from '../../units.ts';
 
 export interface ErrorReport {
   readonly requests: number;

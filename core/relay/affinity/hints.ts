@@ -2,11 +2,11 @@
  * What relays tell each other, as JSON in datagrams. Nothing is acknowledged, because a lost hint costs only a cache miss.
  * Hints contain checksums and sizes, and no text of a request. Later releases may add fields.
  */
-import { isObject, type JsonObject, jsonIn } from '../../text/json.js';
-import { MAX_MARKS } from './conversation.js';
-import type { Home } from './homes.js';
-import type { NodeList } from './nodes.js';
-import type { Load } from './router.js';
+import { isObject, type JsonObject, jsonIn } from '../../text/json.ts';
+import { MAX_MARKS } from './conversation.ts';
+import type { Home } from './homes.ts';
+import type { NodeList } from './nodes.ts';
+import type { Load } from './router.ts';
 
 export interface Hints {
   readonly homes?: readonly Home[];

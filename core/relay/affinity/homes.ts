@@ -2,11 +2,11 @@
  * What the nodes probably have in their caches. The home of a conversation is the node that answered its latest turn.
  * Other nodes can have a part of its prompt from other requests, including those that they are still reading.
  */
-import type { MonoMs } from '../../time.js';
-import { MINUTE_MS } from '../../units.js';
-import type { AnswerRequest } from '../request.js';
-import { type Checksum, type Conversation, conversationOf } from './conversation.js';
-import { type Match, PrefixIndex } from './prefix-index.js';
+import type { MonoMs } from '../../time.ts';
+import { MINUTE_MS } from '../../units.ts';
+import type { AnswerRequest } from '../request.ts';
+import { type Checksum, type Conversation, conversationOf } from './conversation.ts';
+import { type Match, PrefixIndex } from './prefix-index.ts';
 
 export interface Home extends Omit<Conversation, 'prefixes'> {
   readonly node: string;

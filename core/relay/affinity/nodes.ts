@@ -2,9 +2,9 @@
  * Which nodes a relay may call directly: those that a recent list of the target group calls healthy, and that have
  * responded to the relay. A node is named by its address and port.
  */
-import { after, type MonoMs, monoMs } from '../../time.js';
-import { MINUTE_MS, SECOND_MS } from '../../units.js';
-import type { Detour } from '../recent.js';
+import { after, type MonoMs, monoMs } from '../../time.ts';
+import { MINUTE_MS, SECOND_MS } from '../../units.ts';
+import type { Detour } from '../recent.ts';
 
 export interface NodeList {
   readonly healthy: readonly string[];

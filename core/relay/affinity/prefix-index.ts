@@ -1,6 +1,6 @@
 /** Remembers which nodes have got which prefixes, within a fixed amount of memory. */
-import type { MonoMs } from '../../time.js';
-import type { Conversation, Prefix } from './conversation.js';
+import type { MonoMs } from '../../time.ts';
+import type { Conversation, Prefix } from './conversation.ts';
 
 /** The last request with a prefix that went to one node. */
 export interface Holder {

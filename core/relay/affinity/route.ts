@@ -2,11 +2,11 @@
  * The nodes that one request of a client visits: first the router's choice, and then others for its copies and
  * continuations. The last resort is always the load balancer, so no request fails that would succeed without affinity.
  */
-import type { MonoMs } from '../../time.js';
-import { refusedContext } from '../context.js';
-import type { Conversation } from './conversation.js';
-import type { Home } from './homes.js';
-import type { Router } from './router.js';
+import type { MonoMs } from '../../time.ts';
+import { refusedContext } from '../context.ts';
+import type { Conversation } from './conversation.ts';
+import type { Home } from './homes.ts';
+import type { Router } from './router.ts';
 
 /** One request to a node. */
 export interface Visit {

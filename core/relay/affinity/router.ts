@@ -6,12 +6,12 @@
  * Relays tell each other their homes and loads (hints.ts). A relay that hears nothing decides from its own requests.
  * `npm run bench -- routing --half tuning` shows the effect of the constants.
  */
-import { hash32 } from '../../rng.js';
-import type { MonoMs } from '../../time.js';
-import { MINUTE_MS } from '../../units.js';
-import type { Checksum, Conversation } from './conversation.js';
-import { EngineErrors } from './engine-errors.js';
-import { type Home, Homes } from './homes.js';
+import { hash32 } from '../../rng.ts';
+import type { MonoMs } from '../../time.ts';
+import { MINUTE_MS } from '../../units.ts';
+import type { Checksum, Conversation } from './conversation.ts';
+import { EngineErrors } from './engine-errors.ts';
+import { type Home, Homes } from './homes.ts';
 
 /** The requests of one relay on one node. */
 export interface Load {

@@ -2,7 +2,7 @@
  * Reads the tags in which a node stores only a sentence. The previous release writes and reads the same sentences, so their
  * words are part of the format.
  */
-import { CORDONED, FAILED_PULL, FAILED_WORKER, LIMIT_REASON } from '../../cloud/tags.js';
+import { CORDONED, FAILED_PULL, FAILED_WORKER, LIMIT_REASON } from '../../cloud/tags.ts';
 
 type Tag = string | null | undefined;
 

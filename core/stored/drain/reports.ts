@@ -1,5 +1,5 @@
 /** What an incident report means, if an agent before 0.4.0 may have written it. */
-import type { Spec } from '../../spec/spec.js';
+import type { Spec } from '../../spec/spec.ts';
 
 /**
  * If no workload counts its requests, those agents reported open connections as lost requests. An idle connection loses

@@ -1,5 +1,5 @@
 /** What the record of a cluster's versions had before it had verdicts, and the list `failedBy`. */
-import type { ProvenVersion, Verdict, VersionHistory } from '../../release/proven-version.js';
+import type { ProvenVersion, Verdict, VersionHistory } from '../../release/proven-version.ts';
 
 /** Releases up to 0.7.0 wrote no verdicts. They dropped a version that failed, and flagged both sides of a rollback. */
 export function withVerdict(

@@ -1,5 +1,5 @@
 /** What the archive of a working folder can lack, because of the release that packed it. */
-import { OWN_FOLDER } from '../../tasks/queue/files/run-layout.js';
+import { OWN_FOLDER } from '../../tasks/queue/files/run-layout.ts';
 
 interface ArchivedFile {
   readonly rank?: number;

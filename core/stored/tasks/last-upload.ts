@@ -1,7 +1,7 @@
 /** Up to 0.10.0, an execution that saved whole files stored the cost of its slow saves beside its manifests. */
-import { optional, type Readers } from '../../spec/field.js';
-import type { SaveCost } from '../../tasks/queue/checkpoints/save-cost.js';
-import { bytes, readBounded } from '../../tasks/queue/fields.js';
+import { optional, type Readers } from '../../spec/field.ts';
+import type { SaveCost } from '../../tasks/queue/checkpoints/save-cost.ts';
+import { bytes, readBounded } from '../../tasks/queue/fields.ts';
 
 const LAST_UPLOAD = {
   bytes,

@@ -1,6 +1,6 @@
 /** What the manifests of checkpoints had before they had chunks, and the fields `links` and `isConfirmed`. */
-import { type Field, Problem, type ReadBy, type Readers } from '../../spec/field.js';
-import { bytes, CONTENT_KEY, fileMode, innerPath, sha256 } from '../../tasks/queue/fields.js';
+import { type Field, Problem, type ReadBy, type Readers } from '../../spec/field.ts';
+import { bytes, CONTENT_KEY, fileMode, innerPath, sha256 } from '../../tasks/queue/fields.ts';
 
 const WHOLE_FILE = {
   path: innerPath,

@@ -1,7 +1,7 @@
 /** What the record of an ended task can lack or hide, because of the release that wrote it. */
-import type { Attempt, Lease, TaskSpec } from '../../tasks/queue/task.js';
-import type { Versions } from '../../tasks/versions/versions.js';
-import { printable } from '../../text/printable.js';
+import type { Attempt, Lease, TaskSpec } from '../../tasks/queue/task.ts';
+import type { Versions } from '../../tasks/versions/versions.ts';
+import { printable } from '../../text/printable.ts';
 
 /** Returns why a task that is done has no output although it has an output folder, as a part of a sentence, or null. */
 export const whyOutputLost = (folder: string | undefined, lease: Lease | null): string | null =>

@@ -4,8 +4,8 @@
  *
  *     {"attempts":{"extras":[{"usage":{...}}]},"format":1,...,"attempts":[{...}],...}
  */
-import { read } from '../../spec/field.js';
-import { ATTEMPT_EXTRAS, type AttemptExtras } from '../../tasks/queue/reports/attempt-extras.js';
+import { read } from '../../spec/field.ts';
+import { ATTEMPT_EXTRAS, type AttemptExtras } from '../../tasks/queue/reports/attempt-extras.ts';
 
 const EXTRAS = /^\{"(?:attempts|lease)":\{"extras":(\[(?:[^"\]]|"(?:[^"\\]|\\.)*")*\])\},/;
 

@@ -1,5 +1,5 @@
 /** Nodes up to 0.10.0 stored no facts about a lease's tail (tasks/queue/reports/tail-facts.ts). Only their sentences tell. */
-import type { FailureCause, Findings, InstallerFailure } from '../../tasks/queue/reports/tail-facts.js';
+import type { FailureCause, Findings, InstallerFailure } from '../../tasks/queue/reports/tail-facts.ts';
 
 const CHANGED_DATA = /(?:"([^"\n]*)")? of the data .* was changed, but data is read-only /;
 const CAUSES: readonly (readonly [line: RegExp, name: string])[] = [

@@ -4,14 +4,14 @@
  *
  *     tasks/logs/usage/<ID of the task or its array>/<instance>-<n>.json
  */
-import type { Result } from '../../result.js';
-import type { ReadBy, Readers } from '../../spec/field.js';
-import { withoutIndex } from '../../tasks/queue/arrays/member-id.js';
-import { BOUNDS, fencingToken, readBounded, taskId } from '../../tasks/queue/fields.js';
-import { executionKey, LOGS } from '../../tasks/queue/keys.js';
-import { ATTEMPT_EXTRAS, type AttemptExtras } from '../../tasks/queue/reports/attempt-extras.js';
-import type { Lease, TaskSpec } from '../../tasks/queue/task.js';
-import { MIB } from '../../units.js';
+import type { Result } from '../../result.ts';
+import type { ReadBy, Readers } from '../../spec/field.ts';
+import { withoutIndex } from '../../tasks/queue/arrays/member-id.ts';
+import { BOUNDS, fencingToken, readBounded, taskId } from '../../tasks/queue/fields.ts';
+import { executionKey, LOGS } from '../../tasks/queue/keys.ts';
+import { ATTEMPT_EXTRAS, type AttemptExtras } from '../../tasks/queue/reports/attempt-extras.ts';
+import type { Lease, TaskSpec } from '../../tasks/queue/task.ts';
+import { MIB } from '../../units.ts';
 
 const MAX_REPORTED = 500;
 

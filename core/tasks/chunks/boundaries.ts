@@ -8,7 +8,7 @@
  * Readers do not depend on these rules, because a manifest has the size of each chunk. After a change of them, each
  * running task would upload its changed files whole once.
  */
-import { MIB } from '../../units.js';
+import { MIB } from '../../units.ts';
 
 export const MIN_CHUNK_BYTES = 0.75 * MIB;
 export const MAX_CHUNK_BYTES = 3 * MIB;

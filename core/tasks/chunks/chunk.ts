@@ -3,9 +3,9 @@
  * object in the bucket that consists of chunks, without any header. Only manifests say what a pack contains.
  */
 
-import { sumOf } from '../../sum.js';
-import { MIB } from '../../units.js';
-import { MAX_CHUNK_BYTES } from './boundaries.js';
+import { sumOf } from '../../sum.ts';
+import { MIB } from '../../units.ts';
+import { MAX_CHUNK_BYTES } from './boundaries.ts';
 
 /** A pack is closed at this size. Its bytes stay in memory from the read to the upload, so larger ones need more of it. */
 export const PACK_BYTES = 4 * MIB;

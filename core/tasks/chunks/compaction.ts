@@ -5,9 +5,9 @@
  * Compaction deletes nothing. It copies the needed chunks into new packs, to which the save's manifests then refer. The
  * old packs are deleted like all others, once no checkpoint that is kept refers to them (ledger.ts).
  */
-import { MIN_CHUNK_BYTES } from './boundaries.js';
-import { type Chunk, inBatches, PACK_BYTES } from './chunk.js';
-import { groupByPack } from './reads.js';
+import { MIN_CHUNK_BYTES } from './boundaries.ts';
+import { type Chunk, inBatches, PACK_BYTES } from './chunk.ts';
+import { groupByPack } from './reads.ts';
 
 /**
  * The packs of a checkpoint may be this many times as large as its chunks. To free one byte, compaction then copies at

@@ -16,10 +16,10 @@
  *
  * The objects of earlier runs stay, because a task of `submit --continue` may still copy them.
  */
-import { saveSeq } from '../queue/checkpoints/checkpoint-states.js';
-import { holderOfKey, packKey } from '../queue/keys.js';
-import type { CheckpointRef, Run } from '../queue/task.js';
-import type { Chunk } from './chunk.js';
+import { saveSeq } from '../queue/checkpoints/checkpoint-states.ts';
+import { holderOfKey, packKey } from '../queue/keys.ts';
+import type { CheckpointRef, Run } from '../queue/task.ts';
+import type { Chunk } from './chunk.ts';
 
 /** What an execution starts from. */
 export interface Inheritance {

@@ -1,6 +1,6 @@
 /** Plans the requests that download a set of chunks. Neighbors in a pack share a request. */
-import { MIB } from '../../units.js';
-import type { Chunk } from './chunk.js';
+import { MIB } from '../../units.ts';
+import type { Chunk } from './chunk.ts';
 
 /** To read and discard this many bytes costs about as much as another request. */
 const MAX_GAP_BYTES = MIB / 4;

@@ -3,10 +3,10 @@
  * of its log and its output, and because the source has already been billed for its executions.
  */
 
-import { sum } from '../../sum.js';
-import { countText, showSpan, timeText } from '../../text/format.js';
-import type { RealRun } from '../queue/continuation/continuation-format.js';
-import { type Lease, type TaskRecord, taskKey } from '../queue/task.js';
+import { sum } from '../../sum.ts';
+import { countText, showSpan, timeText } from '../../text/format.ts';
+import type { RealRun } from '../queue/continuation/continuation-format.ts';
+import { type Lease, type TaskRecord, taskKey } from '../queue/task.ts';
 
 /** All other fields are copied, also those of a later release. The checkpoints stay with the source. */
 type OwnField = 'format' | 'id' | 'run' | 'nonce' | 'fencingToken' | 'attempts' | 'checkpoint' | 'inheritedMs';

@@ -1,13 +1,13 @@
 /** Words the differences (options.ts) that need a sentence of their own. */
-import { needsGpu } from '../../sizes/gpus.js';
-import { several } from '../../text/format.js';
-import { shellWord } from '../../text/split-command.js';
-import { taskNeed } from '../need.js';
-import { MAX_LACK_LENGTH } from '../queue/continuation/continuation-format.js';
-import { TASK_OPTIONS } from '../queue/input/task-options.js';
-import type { TaskSpec } from '../queue/task.js';
-import { beforeAndAfter } from './differences.js';
-import { compareOptions } from './options.js';
+import { needsGpu } from '../../sizes/gpus.ts';
+import { several } from '../../text/format.ts';
+import { shellWord } from '../../text/split-command.ts';
+import { taskNeed } from '../need.ts';
+import { MAX_LACK_LENGTH } from '../queue/continuation/continuation-format.ts';
+import { TASK_OPTIONS } from '../queue/input/task-options.ts';
+import type { TaskSpec } from '../queue/task.ts';
+import { beforeAndAfter } from './differences.ts';
+import { compareOptions } from './options.ts';
 
 /**
  * A carried member is done, so it does not matter where it ran, what it waited for, or which files the others keep.

@@ -1,7 +1,7 @@
 /** Gives local data the rule of the workdir (edits.ts): only a file with other content is edited, and it is the newest. */
-import { type WallMs, wallMs } from '../../time.js';
-import type { ListedFile, LocalListing } from '../queue/data/local-data.js';
-import type { TaskSpec } from '../queue/task.js';
+import { type WallMs, wallMs } from '../../time.ts';
+import type { ListedFile, LocalListing } from '../queue/data/local-data.ts';
+import type { TaskSpec } from '../queue/task.ts';
 
 export interface PlacedFile {
   readonly checksum: string;

@@ -1,6 +1,6 @@
 /** What differs between a submission and the task that it continues, and how users read that. */
-import { several } from '../../text/format.js';
-import { printable } from '../../text/printable.js';
+import { several } from '../../text/format.ts';
+import { printable } from '../../text/printable.ts';
 
 const SUBJECTS = {
   option: 'Options',

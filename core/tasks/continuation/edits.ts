@@ -5,11 +5,11 @@
  *
  * The submission stops if the task has changed an edited file too. So a node lets each edit win.
  */
-import { archivedTimeUs } from '../../stored/tasks/archives.js';
-import type { CheckpointDetails } from '../queue/checkpoints/checkpoint-details.js';
-import type { Manifest, ManifestFile } from '../queue/checkpoints/manifest.js';
-import { isAtOrBelow, toRaw } from '../queue/files/file-names.js';
-import { OWN_FOLDER } from '../queue/files/run-layout.js';
+import { archivedTimeUs } from '../../stored/tasks/archives.ts';
+import type { CheckpointDetails } from '../queue/checkpoints/checkpoint-details.ts';
+import type { Manifest, ManifestFile } from '../queue/checkpoints/manifest.ts';
+import { isAtOrBelow, toRaw } from '../queue/files/file-names.ts';
+import { OWN_FOLDER } from '../queue/files/run-layout.ts';
 
 /**
  * The files of a workdir by their paths. `rank` is the place of a file in the order of the modification times. A link to

@@ -1,5 +1,5 @@
 /** Finds for each member of a new array the member of the old one that had the same work. */
-import type { Values } from '../queue/arrays/each.js';
+import type { Values } from '../queue/arrays/each.ts';
 
 export interface Member {
   readonly index: number;

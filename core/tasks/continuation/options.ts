@@ -1,12 +1,12 @@
 /** Compares the options of a new submission with those of the task that it continues. */
-import { secretsOfTask } from '../cluster-secrets.js';
-import { sharedEnvironment } from '../queue/arrays/arrays.js';
-import { withoutContinuation } from '../queue/continuation/continuation.js';
-import { checkpointPathOf } from '../queue/files/task-folders.js';
-import { span, words } from '../queue/input/options/texts.js';
-import { TASK_OPTIONS } from '../queue/input/task-options.js';
-import type { TaskSpec } from '../queue/task.js';
-import { changeOf, type Difference } from './differences.js';
+import { secretsOfTask } from '../cluster-secrets.ts';
+import { sharedEnvironment } from '../queue/arrays/arrays.ts';
+import { withoutContinuation } from '../queue/continuation/continuation.ts';
+import { checkpointPathOf } from '../queue/files/task-folders.ts';
+import { span, words } from '../queue/input/options/texts.ts';
+import { TASK_OPTIONS } from '../queue/input/task-options.ts';
+import type { TaskSpec } from '../queue/task.ts';
+import { changeOf, type Difference } from './differences.ts';
 
 type Compare = (name: string, old: TaskSpec, task: TaskSpec) => Difference[];
 

@@ -3,15 +3,15 @@
  * Executor must do the same work as the tasks that exist, and `--continue` reports where it does not. Each of them lists
  * the aspects that it ignores, so a new option counts unless a caller decides otherwise.
  */
-import { hasModes, hasStableLists } from '../../stored/tasks/archives.js';
-import { secretsOfTask } from '../cluster-secrets.js';
-import { sharedEnvironment } from '../queue/arrays/arrays.js';
-import { withoutContinuation } from '../queue/continuation/continuation.js';
-import { dataIdentity } from '../queue/data/data-urls.js';
-import { PRIVATE_CHECKPOINT } from '../queue/files/result-layers.js';
-import { CHOICES, isOfRelease, OWN_FOLDER } from '../queue/files/run-layout.js';
-import type { TaskSpec } from '../queue/task.js';
-import { type Edit, findEdits, type Listing } from './edits.js';
+import { hasModes, hasStableLists } from '../../stored/tasks/archives.ts';
+import { secretsOfTask } from '../cluster-secrets.ts';
+import { sharedEnvironment } from '../queue/arrays/arrays.ts';
+import { withoutContinuation } from '../queue/continuation/continuation.ts';
+import { dataIdentity } from '../queue/data/data-urls.ts';
+import { PRIVATE_CHECKPOINT } from '../queue/files/result-layers.ts';
+import { CHOICES, isOfRelease, OWN_FOLDER } from '../queue/files/run-layout.ts';
+import type { TaskSpec } from '../queue/task.ts';
+import { type Edit, findEdits, type Listing } from './edits.ts';
 
 const ASPECTS = {
   command: ({ work }) => work,

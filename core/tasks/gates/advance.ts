@@ -2,13 +2,13 @@
  * The requests that apply the decisions about gates. Three hosts run them: a node after its tasks have ended
  * (worker/queue/gates.ts), and the client and the reconciler (aws/tasks/gates.ts). Any number of them can run at once.
  */
-import { CONCURRENT_CALLS, call, together } from '../../cloud/script.js';
-import type { StoreCall, StoredObject } from '../../cloud/store-calls.js';
-import { sumOf } from '../../sum.js';
-import { withoutIndex } from '../queue/arrays/member-id.js';
-import { BLOCKED, openKey } from '../queue/keys.js';
-import { type Change, listAll, type StoreScript, update } from '../queue/store/store-script.js';
-import { decideGate, type Endings, type GateDecision } from './decide.js';
+import { CONCURRENT_CALLS, call, together } from '../../cloud/script.ts';
+import type { StoreCall, StoredObject } from '../../cloud/store-calls.ts';
+import { sumOf } from '../../sum.ts';
+import { withoutIndex } from '../queue/arrays/member-id.ts';
+import { BLOCKED, openKey } from '../queue/keys.ts';
+import { type Change, listAll, type StoreScript, update } from '../queue/store/store-script.ts';
+import { decideGate, type Endings, type GateDecision } from './decide.ts';
 import {
   type Batch,
   type Gate,
@@ -18,8 +18,8 @@ import {
   openObjects,
   parseGate,
   parseGateKey,
-} from './gate.js';
-import { indexesIn } from './ranges.js';
+} from './gate.ts';
+import { indexesIn } from './ranges.ts';
 
 /** Many nodes can write one gate. After this many conflicts, the host waits before it tries again. */
 const TRIES = 4;

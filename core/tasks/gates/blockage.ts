@@ -1,10 +1,10 @@
 /** Explains what blocked tasks wait for, and finds those that cannot start until somebody acts. */
-import { countText, several } from '../../text/format.js';
-import { memberId } from '../queue/arrays/member-id.js';
-import { BOUNDS } from '../queue/fields.js';
-import { type Batch, countAwaited, type GateEntry } from './gate.js';
-import { blockersAmong } from './plan.js';
-import { indexesIn } from './ranges.js';
+import { countText, several } from '../../text/format.ts';
+import { memberId } from '../queue/arrays/member-id.ts';
+import { BOUNDS } from '../queue/fields.ts';
+import { type Batch, countAwaited, type GateEntry } from './gate.ts';
+import { blockersAmong } from './plan.ts';
+import { indexesIn } from './ranges.ts';
 
 /** A task that has ended without success. `unknown` means that the cluster has no record of it. */
 export interface Obstacle {

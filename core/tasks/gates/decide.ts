@@ -1,10 +1,10 @@
 /** Decides which tasks a gate releases. Every fact that it uses stays true forever, so an outdated caller only waits. */
 
-import { sumOf } from '../../sum.js';
-import { splitMemberId } from '../queue/arrays/member-id.js';
-import type { Run } from '../queue/task.js';
-import type { Awaited, Batch, Gate, GateEntry } from './gate.js';
-import { countIndexes, hasIndex, indexesIn, rangesOf, withoutIndexes } from './ranges.js';
+import { sumOf } from '../../sum.ts';
+import { splitMemberId } from '../queue/arrays/member-id.ts';
+import type { Run } from '../queue/task.ts';
+import type { Awaited, Batch, Gate, GateEntry } from './gate.ts';
+import { countIndexes, hasIndex, indexesIn, rangesOf, withoutIndexes } from './ranges.ts';
 
 /** A run that has ended. */
 export interface Ending extends Run {

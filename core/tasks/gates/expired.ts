@@ -6,11 +6,11 @@
  * earlier one is done. A run therefore counts as expired only if it has been seen before. This assumes that the records
  * of a task's earlier runs do not outlast that of a later one.
  */
-import { splitMemberId } from '../queue/arrays/member-id.js';
-import type { Run } from '../queue/task.js';
-import { listingsInGate } from './decide.js';
-import type { Awaited, Gate } from './gate.js';
-import { type Ranges, subtract, withoutIndexes } from './ranges.js';
+import { splitMemberId } from '../queue/arrays/member-id.ts';
+import type { Run } from '../queue/task.ts';
+import { listingsInGate } from './decide.ts';
+import type { Awaited, Gate } from './gate.ts';
+import { type Ranges, subtract, withoutIndexes } from './ranges.ts';
 
 /** What the cluster has under the ID of a task or an array. */
 export interface Existing {

@@ -13,17 +13,17 @@
  * A gate without tasks is closed: nobody adds to it, and its key is never used again. That makes a late deletion safe.
  * This file has the format, decide.ts the decisions, and advance.ts the requests.
  */
-import { FORMAT } from '../../formats.js';
-import type { Result } from '../../result.js';
-import { type Field, optional, Problem, type ReadBy, type Readers } from '../../spec/field.js';
-import { sumOf } from '../../sum.js';
-import { arrayMemberSpec, MAX_TASKS_PER_PART } from '../queue/arrays/arrays.js';
-import { storedEach } from '../queue/arrays/each.js';
-import { memberId } from '../queue/arrays/member-id.js';
-import { BOUNDS, GATE_KEY, readBounded, taskId } from '../queue/fields.js';
-import { arrayKey, BLOCKED, openKey, timeDigits } from '../queue/keys.js';
-import { checkpointRef, type Run, type TaskSpec, taskKey, taskSpec } from '../queue/task.js';
-import { countIndexes, indexesIn, type Range, readRange, readRanges } from './ranges.js';
+import { FORMAT } from '../../formats.ts';
+import type { Result } from '../../result.ts';
+import { type Field, optional, Problem, type ReadBy, type Readers } from '../../spec/field.ts';
+import { sumOf } from '../../sum.ts';
+import { arrayMemberSpec, MAX_TASKS_PER_PART } from '../queue/arrays/arrays.ts';
+import { storedEach } from '../queue/arrays/each.ts';
+import { memberId } from '../queue/arrays/member-id.ts';
+import { BOUNDS, GATE_KEY, readBounded, taskId } from '../queue/fields.ts';
+import { arrayKey, BLOCKED, openKey, timeDigits } from '../queue/keys.ts';
+import { checkpointRef, type Run, type TaskSpec, taskKey, taskSpec } from '../queue/task.ts';
+import { countIndexes, indexesIn, type Range, readRange, readRanges } from './ranges.ts';
 
 /** Nodes read objects of at most 1 MiB. */
 export const MAX_GATE_BYTES = 1024 * 1024;

@@ -2,9 +2,9 @@
  * Records which members of an array a task reads. An array can grow after the submission, and the records of its
  * members expire one by one, so the members that are done at the task's start could be any other set.
  */
-import type { Field } from '../../spec/field.js';
-import { BOUNDS, taskId } from '../queue/fields.js';
-import { type Ranges, readRanges } from './ranges.js';
+import type { Field } from '../../spec/field.ts';
+import { BOUNDS, taskId } from '../queue/fields.ts';
+import { type Ranges, readRanges } from './ranges.ts';
 
 export interface InputArray {
   readonly id: string;

@@ -1,17 +1,17 @@
 /** Decides at a submission or a retry which tasks need a gate, and what they wait for. */
 
-import { FORMAT } from '../../formats.js';
-import { failure, type Result, success } from '../../result.js';
-import { wallMs } from '../../time.js';
-import { parentArrayId, sharedEnvironment } from '../queue/arrays/arrays.js';
-import { memberId, splitMemberId, withoutIndex } from '../queue/arrays/member-id.js';
-import { producerOf } from '../queue/fields.js';
-import { MAX_SPEC_TEXT } from '../queue/parse.js';
-import type { Run, TaskSpec } from '../queue/task.js';
-import { hasRoom } from './advance.js';
-import type { Awaited, Batch, Gate } from './gate.js';
-import type { InputArray } from './input-arrays.js';
-import { overlap, type Ranges, rangesOf } from './ranges.js';
+import { FORMAT } from '../../formats.ts';
+import { failure, type Result, success } from '../../result.ts';
+import { wallMs } from '../../time.ts';
+import { parentArrayId, sharedEnvironment } from '../queue/arrays/arrays.ts';
+import { memberId, splitMemberId, withoutIndex } from '../queue/arrays/member-id.ts';
+import { producerOf } from '../queue/fields.ts';
+import { MAX_SPEC_TEXT } from '../queue/parse.ts';
+import type { Run, TaskSpec } from '../queue/task.ts';
+import { hasRoom } from './advance.ts';
+import type { Awaited, Batch, Gate } from './gate.ts';
+import type { InputArray } from './input-arrays.ts';
+import { overlap, type Ranges, rangesOf } from './ranges.ts';
 
 /** The latest run of a task that the cluster has. */
 export interface KnownRun extends Run {

@@ -8,19 +8,19 @@
  * do not know it, the reconciler finds the same endings in the records. It expires with the logs.
  */
 
-import type { StoredObject } from '../../cloud/store-calls.js';
-import { FORMAT } from '../../formats.js';
-import type { Result } from '../../result.js';
-import type { ReadBy, Readers } from '../../spec/field.js';
-import { HOUR_MS } from '../../units.js';
-import { memberId } from '../queue/arrays/member-id.js';
-import { BOUNDS, readBounded } from '../queue/fields.js';
-import { LOGS } from '../queue/keys.js';
-import { type Change, type StoreScript, update } from '../queue/store/store-script.js';
-import { readGates } from './advance.js';
-import type { Endings, MemberEnding } from './decide.js';
-import { type GateEntry, MAX_GATE_BYTES } from './gate.js';
-import { indexesIn, rangesOf, readRanges, subtract } from './ranges.js';
+import type { StoredObject } from '../../cloud/store-calls.ts';
+import { FORMAT } from '../../formats.ts';
+import type { Result } from '../../result.ts';
+import type { ReadBy, Readers } from '../../spec/field.ts';
+import { HOUR_MS } from '../../units.ts';
+import { memberId } from '../queue/arrays/member-id.ts';
+import { BOUNDS, readBounded } from '../queue/fields.ts';
+import { LOGS } from '../queue/keys.ts';
+import { type Change, type StoreScript, update } from '../queue/store/store-script.ts';
+import { readGates } from './advance.ts';
+import type { Endings, MemberEnding } from './decide.ts';
+import { type GateEntry, MAX_GATE_BYTES } from './gate.ts';
+import { indexesIn, rangesOf, readRanges, subtract } from './ranges.ts';
 
 /** This many gates cost no more than the progress would. */
 export const MAX_GATES_TOLD_AT_ONCE = 2;

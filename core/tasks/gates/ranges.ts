@@ -1,6 +1,6 @@
 /** Sets of array indexes, stored as ascending ranges, because an array can have 100,000 members. */
-import { type Field, Problem } from '../../spec/field.js';
-import { BOUNDS } from '../queue/fields.js';
+import { type Field, Problem } from '../../spec/field.ts';
+import { BOUNDS } from '../queue/fields.ts';
 
 /** Both ends are included. */
 export type Range = readonly [from: number, to: number];

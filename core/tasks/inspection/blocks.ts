@@ -1,7 +1,7 @@
 /** What a client has of a task's files. A node sends only the blocks that differ, and of a grown block only its new end. */
-import type { Result } from '../../result.js';
-import { MIB } from '../../units.js';
-import { bytes, innerPath, readBounded, sha256 } from '../queue/fields.js';
+import type { Result } from '../../result.ts';
+import { MIB } from '../../units.ts';
+import { bytes, innerPath, readBounded, sha256 } from '../queue/fields.ts';
 
 export const BLOCK_BYTES = MIB;
 export const MAX_LIVE_ENTRIES = 50_000;

@@ -1,9 +1,9 @@
 /** Each part of an answer consists of frames. A frame is a line of JSON, followed by as many bytes as that line says. */
-import { failure, type Result, success } from '../../result.js';
-import { optional, type ReadBy, type Readers } from '../../spec/field.js';
-import { MIB } from '../../units.js';
-import { argument, bytes, innerPath, readBounded } from '../queue/fields.js';
-import { LOG_PLACE } from '../queue/reports/live-log.js';
+import { failure, type Result, success } from '../../result.ts';
+import { optional, type ReadBy, type Readers } from '../../spec/field.ts';
+import { MIB } from '../../units.ts';
+import { argument, bytes, innerPath, readBounded } from '../queue/fields.ts';
+import { LOG_PLACE } from '../queue/reports/live-log.ts';
 
 const FRAMES = {
   /** The node is working on the request. */

@@ -1,5 +1,5 @@
 /** Turns the paths that a user or a link names into paths in the task's working folder. */
-import { isAtOrBelow } from '../queue/files/file-names.js';
+import { isAtOrBelow } from '../queue/files/file-names.ts';
 
 /** Pairs of another name for a folder, such as its path in a container, and its path in the working folder. */
 export type Aliases = readonly (readonly [name: string, path: string])[];

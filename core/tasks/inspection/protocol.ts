@@ -14,13 +14,13 @@
  * succeeds, so the client knows whether its command has started. Claims stay until they expire, so no late or repeated
  * request can run again. The client deletes its other objects.
  */
-import { FORMAT } from '../../formats.js';
-import type { Result } from '../../result.js';
-import { type Field, orNull, type ReadBy, type Readers } from '../../spec/field.js';
-import type { Spec } from '../../spec/spec.js';
-import { HOUR_MS, MIB, SECOND_MS } from '../../units.js';
-import { argument, BOUNDS, bytes, fencingToken, readBounded, TASK_KEY } from '../queue/fields.js';
-import { LOG_PLACE } from '../queue/reports/live-log.js';
+import { FORMAT } from '../../formats.ts';
+import type { Result } from '../../result.ts';
+import { type Field, orNull, type ReadBy, type Readers } from '../../spec/field.ts';
+import type { Spec } from '../../spec/spec.ts';
+import { HOUR_MS, MIB, SECOND_MS } from '../../units.ts';
+import { argument, BOUNDS, bytes, fencingToken, readBounded, TASK_KEY } from '../queue/fields.ts';
+import { LOG_PLACE } from '../queue/reports/live-log.ts';
 
 export const INSPECTION = 'inspection/';
 export const bellKey = (instanceId: string): string => `${INSPECTION}requests/${instanceId}.bell`;

@@ -2,8 +2,8 @@
  * Decides whether a task in the queue waits, runs, or has ended. Its readers have different budgets, so each chooses which
  * leases to read. A listing tells almost everything, because it has the age of a lease, and its size shows whether it is free.
  */
-import { isApparentlyFree } from './leases.js';
-import type { Lease } from './task.js';
+import { isApparentlyFree } from './leases.ts';
+import type { Lease } from './task.ts';
 
 /** What a reader has seen of a task's lease. */
 export interface SeenLease {

@@ -1,10 +1,10 @@
 /** The limits and field readers that the stored formats (task.ts) and user input (submission.ts) have in common. */
 
-import { failure, type Result } from '../../result.js';
-import { type Field, Problem, read } from '../../spec/field.js';
-import { VARIABLE } from '../../spec/secrets.js';
-import { type WallMs, wallMs } from '../../time.js';
-import { DAY_MS, HOUR_MS, MIB } from '../../units.js';
+import { failure, type Result } from '../../result.ts';
+import { type Field, Problem, read } from '../../spec/field.ts';
+import { VARIABLE } from '../../spec/secrets.ts';
+import { type WallMs, wallMs } from '../../time.ts';
+import { DAY_MS, HOUR_MS, MIB } from '../../units.ts';
 
 export const TASK_ID = /^[a-z0-9][a-z0-9-]{0,62}$/;
 /** Matches `<id>.<run>`. */

@@ -43,10 +43,10 @@
  * deletes its checkpoints and its lease. Each step is idempotent. worker/queue/archive.ts explains the order.
  */
 
-import type { WallMs } from '../../time.js';
-import { DAY_MS } from '../../units.js';
-import { ARRAY_KEY } from './fields.js';
-import { type Run, taskKey } from './task.js';
+import type { WallMs } from '../../time.ts';
+import { DAY_MS } from '../../units.ts';
+import { ARRAY_KEY } from './fields.ts';
+import { type Run, taskKey } from './task.ts';
 
 export const TASKS = 'tasks/';
 export const OPEN = 'tasks/open/';

@@ -3,9 +3,9 @@
  * The changes that only a worker makes to a lease are in core/tasks/worker/running/next-lease.ts.
  */
 
-import { FORMAT } from '../../formats.js';
-import { after, type MonoMs, type WallMs } from '../../time.js';
-import { toRaw } from './files/file-names.js';
+import { FORMAT } from '../../formats.ts';
+import { after, type MonoMs, type WallMs } from '../../time.ts';
+import { toRaw } from './files/file-names.ts';
 import {
   type Attempt,
   type CheckpointRef,
@@ -14,7 +14,7 @@ import {
   type OutputRef,
   type Run,
   type TaskSpec,
-} from './task.js';
+} from './task.ts';
 
 /**
  * A task fails once this many executions in a row have lost their node without saving a checkpoint, because the task

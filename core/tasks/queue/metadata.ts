@@ -2,8 +2,8 @@
  * What a client stores in a task beside its options, mostly for later clients. Nodes keep keys that they do not
  * know. Nothing validates them at submission, so a damaged value counts as absent.
  */
-import { TASK_ID } from './fields.js';
-import type { TaskSpec } from './task.js';
+import { TASK_ID } from './fields.ts';
+import type { TaskSpec } from './task.ts';
 
 export interface TaskMetadata {
   /** Who has submitted the task, and from which commit. */

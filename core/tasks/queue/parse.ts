@@ -1,11 +1,11 @@
 /** Parses the task queue's objects in the bucket, whose formats task.ts defines. An error is one sentence. */
 
-import type { Result } from '../../result.js';
-import { Problem } from '../../spec/field.js';
-import { withExtras } from '../../stored/tasks/repeated-key.js';
-import { type Manifest, manifest } from './checkpoints/manifest.js';
-import { readBounded } from './fields.js';
-import { type Lease, lease, recordedTaskSpec, type TaskRecord, type TaskSpec, taskSpec } from './task.js';
+import type { Result } from '../../result.ts';
+import { Problem } from '../../spec/field.ts';
+import { withExtras } from '../../stored/tasks/repeated-key.ts';
+import { type Manifest, manifest } from './checkpoints/manifest.ts';
+import { readBounded } from './fields.ts';
+import { type Lease, lease, recordedTaskSpec, type TaskRecord, type TaskSpec, taskSpec } from './task.ts';
 
 // These are maximum lengths in characters. They allow for JSON escapes, which turn one byte of output into up to six.
 export const MAX_SPEC_TEXT = 131_072;

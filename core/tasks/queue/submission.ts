@@ -11,33 +11,33 @@
  *     {"image": "trainer:3", "args": ["--seed", "7"], "gpus": 1, "memory": 4096}
  */
 
-import type { Result } from '../../result.js';
-import { Field, jsonOf, Problem, parsed } from '../../spec/field.js';
-import { show } from '../../text/format.js';
-import { passesAllArguments, shellScriptOf } from '../resume-command.js';
-import { ARRAY_INDEX_VARIABLE, MAX_ARRAY_ID_LENGTH } from './arrays/arrays.js';
-import { countCombinations } from './arrays/each.js';
-import { memberId } from './arrays/member-id.js';
-import { BOUNDS, producerOf } from './fields.js';
-import { PRIVATE_CHECKPOINT } from './files/result-layers.js';
-import { storedFolder } from './files/task-folders.js';
-import { arrayIndexes } from './input/array-input.js';
-import { type AddData, type DataLinks, overlaps, resolveData } from './input/data-input.js';
-import { type FlagOf, KeysProblem, problemText, TaskProblem } from './input/problems.js';
-import { spellingNotes } from './input/spellings.js';
-import { type InputContext, rejectUnknownKeys } from './input/task-input.js';
-import { withSpellings } from './input/task-json.js';
+import type { Result } from '../../result.ts';
+import { Field, jsonOf, Problem, parsed } from '../../spec/field.ts';
+import { show } from '../../text/format.ts';
+import { passesAllArguments, shellScriptOf } from '../resume-command.ts';
+import { ARRAY_INDEX_VARIABLE, MAX_ARRAY_ID_LENGTH } from './arrays/arrays.ts';
+import { countCombinations } from './arrays/each.ts';
+import { memberId } from './arrays/member-id.ts';
+import { BOUNDS, producerOf } from './fields.ts';
+import { PRIVATE_CHECKPOINT } from './files/result-layers.ts';
+import { storedFolder } from './files/task-folders.ts';
+import { arrayIndexes } from './input/array-input.ts';
+import { type AddData, type DataLinks, overlaps, resolveData } from './input/data-input.ts';
+import { type FlagOf, KeysProblem, problemText, TaskProblem } from './input/problems.ts';
+import { spellingNotes } from './input/spellings.ts';
+import { type InputContext, rejectUnknownKeys } from './input/task-input.ts';
+import { withSpellings } from './input/task-json.ts';
 import {
   requiredFeatures,
   storedOptions,
   TASK_OPTIONS,
   type TaskInput,
   taskInputReaders,
-} from './input/task-options.js';
-import { taskTexts } from './input/task-texts.js';
-import { withGpuModels } from './nodes/request-fields.js';
-import { MAX_SPEC_TEXT } from './parse.js';
-import { type CheckpointSpec, newTaskSpec, requiring, type TaskSpec, type TaskWork, type Workdir } from './task.js';
+} from './input/task-options.ts';
+import { taskTexts } from './input/task-texts.ts';
+import { withGpuModels } from './nodes/request-fields.ts';
+import { MAX_SPEC_TEXT } from './parse.ts';
+import { type CheckpointSpec, newTaskSpec, requiring, type TaskSpec, type TaskWork, type Workdir } from './task.ts';
 
 const MAX_TASKS_PER_SUBMISSION = 100_000;
 

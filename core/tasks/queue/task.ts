@@ -7,14 +7,14 @@
  * can take several executions, for example after interruptions, but at most one of them completes.
  */
 
-import { FORMAT } from '../../formats.js';
-import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from '../../spec/field.js';
-import { secretReferences, VARIABLE } from '../../spec/secrets.js';
-import { readInputArrays } from '../gates/input-arrays.js';
-import { storedEach } from './arrays/each.js';
-import { CHECKPOINT, type CheckpointSpec } from './checkpoints/checkpoint-spec.js';
-import { readSaveCost } from './checkpoints/save-cost.js';
-import { readContinuation, readRealRun } from './continuation/continuation-format.js';
+import { FORMAT } from '../../formats.ts';
+import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from '../../spec/field.ts';
+import { secretReferences, VARIABLE } from '../../spec/secrets.ts';
+import { readInputArrays } from '../gates/input-arrays.ts';
+import { storedEach } from './arrays/each.ts';
+import { CHECKPOINT, type CheckpointSpec } from './checkpoints/checkpoint-spec.ts';
+import { readSaveCost } from './checkpoints/save-cost.ts';
+import { readContinuation, readRealRun } from './continuation/continuation-format.ts';
 import {
   ARRAY_KEY,
   argument,
@@ -31,17 +31,17 @@ import {
   taskId,
   variables,
   wallTime,
-} from './fields.js';
-import { readPathList } from './files/path-list.js';
-import { RESULT_LAYER } from './files/result-layers.js';
-import { type Feature, featureNames, rejectUnknownFeatures } from './nodes/features.js';
-import { REQUEST_FIELDS } from './nodes/request-fields.js';
-import { ATTEMPT_EXTRAS, type AttemptExtras, saveProblem } from './reports/attempt-extras.js';
-import { readResultFile } from './reports/result-file.js';
-import { TAIL_FACTS } from './reports/tail-facts.js';
+} from './fields.ts';
+import { readPathList } from './files/path-list.ts';
+import { RESULT_LAYER } from './files/result-layers.ts';
+import { type Feature, featureNames, rejectUnknownFeatures } from './nodes/features.ts';
+import { REQUEST_FIELDS } from './nodes/request-fields.ts';
+import { ATTEMPT_EXTRAS, type AttemptExtras, saveProblem } from './reports/attempt-extras.ts';
+import { readResultFile } from './reports/result-file.ts';
+import { TAIL_FACTS } from './reports/tail-facts.ts';
 
-export type { CheckpointSpec } from './checkpoints/checkpoint-spec.js';
-export type { Usage } from './reports/attempt-extras.js';
+export type { CheckpointSpec } from './checkpoints/checkpoint-spec.ts';
+export type { Usage } from './reports/attempt-extras.ts';
 
 /** The maximum number of executions that a lease lists. */
 export const MAX_ATTEMPTS = 50;

@@ -1,8 +1,8 @@
 /** The stored format of what a node must know to continue an image. The agent writes it beside the files of CRIU. */
-import { FORMAT } from '../../formats.js';
-import type { Result } from '../../result.js';
-import { type Field, optional, orNull, type ReadBy, type Readers } from '../../spec/field.js';
-import { BOUNDS, readBounded } from '../queue/fields.js';
+import { FORMAT } from '../../formats.ts';
+import type { Result } from '../../result.ts';
+import { type Field, optional, orNull, type ReadBy, type Readers } from '../../spec/field.ts';
+import { BOUNDS, readBounded } from '../queue/fields.ts';
 
 /** A task with a role gets its credentials from one of these ports. Linux assigns only lower ones by itself. */
 export const CREDENTIALS_PORTS = { first: 61_000, last: 65_535 } as const;

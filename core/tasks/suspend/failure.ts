@@ -2,11 +2,11 @@
  * If CRIU works on no node, tasks with `suspend` get no nodes. The deciding node notes that in the size record, so that
  * the reconciler does not launch the next node for them as soon as the last one has left.
  */
-import type { CriuFailure } from '../../spec/obstacles.js';
-import { isSameVersion, wantedRevision } from '../../spec/revision.js';
-import type { Spec } from '../../spec/spec.js';
-import type { WallMs } from '../../time.js';
-import { HOUR_MS } from '../../units.js';
+import type { CriuFailure } from '../../spec/obstacles.ts';
+import { isSameVersion, wantedRevision } from '../../spec/revision.ts';
+import type { Spec } from '../../spec/spec.ts';
+import type { WallMs } from '../../time.ts';
+import { HOUR_MS } from '../../units.ts';
 
 /** After this time, a node tries again without a deployment, because the fault may have been that of one machine. */
 const RETRY_MS = 6 * HOUR_MS;

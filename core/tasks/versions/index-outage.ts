@@ -2,11 +2,11 @@
  * How long a task that has run before keeps trying to download its pinned packages. The agent repeats the installation
  * within one execution, so the tries use no retry: see agent/tasks/versions/repeated-download.ts.
  */
-import { backoffMs } from '../../backoff.js';
-import { sumOf } from '../../sum.js';
-import type { Rng } from '../../time.js';
-import { HOUR_MS, MINUTE_MS, SECOND_MS } from '../../units.js';
-import type { Attempt, Lease } from '../queue/task.js';
+import { backoffMs } from '../../backoff.ts';
+import { sumOf } from '../../sum.ts';
+import type { Rng } from '../../time.ts';
+import { HOUR_MS, MINUTE_MS, SECOND_MS } from '../../units.ts';
+import type { Attempt, Lease } from '../queue/task.ts';
 
 export const DOWNLOAD_PATIENCE_MS = HOUR_MS;
 /** A preparation only outlasts a brief failure, because the old node can wait without paying for its successor. */

@@ -10,15 +10,15 @@
  * Submitters cannot write below `tasks/logs/`, and the node itself computes the digest of the source, such as the files and
  * the command of a setup. Pins therefore reach only tasks that would have run the very same setup.
  */
-import { FORMAT } from '../../formats.js';
-import type { Result } from '../../result.js';
-import { type Field, optional, type ReadBy, type Readers } from '../../spec/field.js';
-import { HOUR_MS, MIB } from '../../units.js';
-import { parentArrayId } from '../queue/arrays/arrays.js';
-import { readBounded } from '../queue/fields.js';
-import { LOGS } from '../queue/keys.js';
-import { metadataOf } from '../queue/metadata.js';
-import { type Run, type TaskSpec, taskKey } from '../queue/task.js';
+import { FORMAT } from '../../formats.ts';
+import type { Result } from '../../result.ts';
+import { type Field, optional, type ReadBy, type Readers } from '../../spec/field.ts';
+import { HOUR_MS, MIB } from '../../units.ts';
+import { parentArrayId } from '../queue/arrays/arrays.ts';
+import { readBounded } from '../queue/fields.ts';
+import { LOGS } from '../queue/keys.ts';
+import { metadataOf } from '../queue/metadata.ts';
+import { type Run, type TaskSpec, taskKey } from '../queue/task.ts';
 
 export const MAX_PINS_TEXT = 4 * MIB;
 /** Pins expire with the logs, which can be after one day. An execution writes them again when they are this old. */

@@ -1,5 +1,5 @@
 /** The versions of the software that an execution uses, and the sentences that tell users about a change. */
-import { printable } from '../../text/printable.js';
+import { printable } from '../../text/printable.ts';
 
 /**
  * Versions by name. A plain name is a Python package, whose version can also be `git+URL@COMMIT`. The other names are

@@ -14,9 +14,9 @@
  *     function markLost(task: WritableTask<'lease'>)          changes the task's lease, and only reads its other fields
  *     function isHeld(task: ReadonlyTask)                     changes nothing
  */
-import type { WithWritable } from '../../access.js';
-import type { OwnedTask, TaskParts } from './running/task-state.js';
-import type { Protocols, SharedFields, WorkerState } from './state.js';
+import type { WithWritable } from '../../access.ts';
+import type { OwnedTask, TaskParts } from './running/task-state.ts';
+import type { Protocols, SharedFields, WorkerState } from './state.ts';
 
 type FieldsByProtocol = { [Protocol in keyof Protocols]: keyof Protocols[Protocol] };
 

@@ -6,24 +6,24 @@
  * whose in-flight requests are the unfinished tasks.
  */
 
-import type { NodeView } from '../../cloud/calls.js';
-import type { StoreCall, StoreOutcome } from '../../cloud/store-calls.js';
-import type { Address, S3Lack } from '../../gossip/member.js';
-import type { LogFields, LogLevel } from '../../log.js';
-import type { Offer } from '../../sizes/fit.js';
-import type { Catalog } from '../../sizes/node-sizes.js';
-import type { TaskLaunch } from '../../slots/task-launch.js';
-import type { OnDemandWish } from '../../spec/on-demand.js';
-import type { MonoMs, WallMs } from '../../time.js';
-import type { CopiedLease } from '../continuation/carried.js';
-import type { ChangedFiles, SaveProblem } from '../queue/checkpoints/slow-save.js';
-import type { FilesAtRisk } from '../queue/files/at-risk.js';
-import type { PathList } from '../queue/files/path-list.js';
-import type { ResultFile } from '../queue/reports/result-file.js';
-import type { StartTimes } from '../queue/reports/start-times.js';
-import type { Findings } from '../queue/reports/tail-facts.js';
-import type { CheckpointRef, Lease, TaskSpec, Usage } from '../queue/task.js';
-import type { ActivitySample } from './running/activity.js';
+import type { NodeView } from '../../cloud/calls.ts';
+import type { StoreCall, StoreOutcome } from '../../cloud/store-calls.ts';
+import type { Address, S3Lack } from '../../gossip/member.ts';
+import type { LogFields, LogLevel } from '../../log.ts';
+import type { Offer } from '../../sizes/fit.ts';
+import type { Catalog } from '../../sizes/node-sizes.ts';
+import type { TaskLaunch } from '../../slots/task-launch.ts';
+import type { OnDemandWish } from '../../spec/on-demand.ts';
+import type { MonoMs, WallMs } from '../../time.ts';
+import type { CopiedLease } from '../continuation/carried.ts';
+import type { ChangedFiles, SaveProblem } from '../queue/checkpoints/slow-save.ts';
+import type { FilesAtRisk } from '../queue/files/at-risk.ts';
+import type { PathList } from '../queue/files/path-list.ts';
+import type { ResultFile } from '../queue/reports/result-file.ts';
+import type { StartTimes } from '../queue/reports/start-times.ts';
+import type { Findings } from '../queue/reports/tail-facts.ts';
+import type { CheckpointRef, Lease, TaskSpec, Usage } from '../queue/task.ts';
+import type { ActivitySample } from './running/activity.ts';
 
 export type WorkerEvent =
   /** The state's `wakeMs` has been reached. */

@@ -1,14 +1,14 @@
 /** Publishes the worker's part of this node's gossip record. Peers use it to steal tasks and to plan handoffs. */
 
-import { sumOf } from '../../sum.js';
-import { after } from '../../time.js';
-import { SECOND_MS } from '../../units.js';
-import { isMovable } from '../queue/nodes/movable.js';
-import type { ReadonlyTask, Writable } from './access.js';
-import { countUnpreparedTasks, findIndexOutage } from './drain/prepare-sender.js';
-import { acceptsTasks, freeResources, isOnDemandNode } from './resources.js';
-import type { Capacity } from './state.js';
-import { emit, scheduleIfFuture } from './step.js';
+import { sumOf } from '../../sum.ts';
+import { after } from '../../time.ts';
+import { SECOND_MS } from '../../units.ts';
+import { isMovable } from '../queue/nodes/movable.ts';
+import type { ReadonlyTask, Writable } from './access.ts';
+import { countUnpreparedTasks, findIndexOutage } from './drain/prepare-sender.ts';
+import { acceptsTasks, freeResources, isOnDemandNode } from './resources.ts';
+import type { Capacity } from './state.ts';
+import { emit, scheduleIfFuture } from './step.ts';
 
 /** Publishes the record if it has changed, but at most once per `publishMs`. */
 export function reconcilePublish(state: Writable<'gossip'>): void {

@@ -3,14 +3,14 @@
  * event. If it fails to, worker.ts completes the request with a timeout, so no part of the worker waits forever.
  */
 
-import type { StoreCall, StoreOutcome } from '../../cloud/store-calls.js';
-import type { Address } from '../../gossip/member.js';
-import { failure } from '../../result.js';
-import { after, type MonoMs } from '../../time.js';
-import type { ReadonlyState } from './access.js';
-import type { PeerMessage } from './port.js';
-import type { PendingRequest, RequestPurpose } from './state.js';
-import { emit, scheduleIfFuture } from './step.js';
+import type { StoreCall, StoreOutcome } from '../../cloud/store-calls.ts';
+import type { Address } from '../../gossip/member.ts';
+import { failure } from '../../result.ts';
+import { after, type MonoMs } from '../../time.ts';
+import type { ReadonlyState } from './access.ts';
+import type { PeerMessage } from './port.ts';
+import type { PendingRequest, RequestPurpose } from './state.ts';
+import { emit, scheduleIfFuture } from './step.ts';
 
 const STORE_TIMEOUT_MS = 5_000;
 const MIN_LEASE_WRITE_TIMEOUT_MS = 750;

@@ -1,15 +1,15 @@
 /** Works out which of this node's resources and task slots are free, and whether a task fits into them. */
 
-import type { Resources } from '../../hardware/resources.js';
-import { holds, type Offer, without } from '../../sizes/fit.js';
-import { assignDevices } from '../../sizes/gpus.js';
-import { taskNeed } from '../need.js';
-import { runsAlone } from '../queue/nodes/crashes.js';
-import type { TaskSpec } from '../queue/task.js';
-import type { ReadonlyState, ReadonlyTask } from './access.js';
-import { allowedSlots } from './running/node-problem.js';
-import { canSuspend } from './running/suspend.js';
-import type { Capacity } from './state.js';
+import type { Resources } from '../../hardware/resources.ts';
+import { holds, type Offer, without } from '../../sizes/fit.ts';
+import { assignDevices } from '../../sizes/gpus.ts';
+import { taskNeed } from '../need.ts';
+import { runsAlone } from '../queue/nodes/crashes.ts';
+import type { TaskSpec } from '../queue/task.ts';
+import type { ReadonlyState, ReadonlyTask } from './access.ts';
+import { allowedSlots } from './running/node-problem.ts';
+import { canSuspend } from './running/suspend.ts';
+import type { Capacity } from './state.ts';
 
 export interface FreeResources extends Offer {
   /** How many more tasks the node may take. */

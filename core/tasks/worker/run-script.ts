@@ -1,10 +1,10 @@
 /** Runs the scripts of queue/store/store-script.ts in a worker. */
 
-import type { StoreOutcome } from '../../cloud/store-calls.js';
-import type { StoreScript } from '../queue/store/store-script.js';
-import type { ReadonlyState } from './access.js';
-import { callStore } from './requests.js';
-import type { RequestPurpose } from './state.js';
+import type { StoreOutcome } from '../../cloud/store-calls.ts';
+import type { StoreScript } from '../queue/store/store-script.ts';
+import type { ReadonlyState } from './access.ts';
+import { callStore } from './requests.ts';
+import type { RequestPurpose } from './state.ts';
 
 export function runScript<T>(
   state: ReadonlyState,

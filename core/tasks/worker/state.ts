@@ -3,20 +3,20 @@
  * describes each task on this node, and queue-state.ts describes what the node knows about the queue.
  */
 
-import type { StoreCall, StoreOutcome } from '../../cloud/store-calls.js';
-import type { DeadlinePolicy } from '../../deadline/policy.js';
-import type { Resources } from '../../hardware/resources.js';
-import type { Device } from '../../sizes/gpus.js';
-import type { OnDemandWish } from '../../spec/on-demand.js';
-import type { TasksWorkload } from '../../spec/spec.js';
-import type { MonoMs, Rng, WallMs } from '../../time.js';
-import type { Ending } from '../gates/decide.js';
-import type { Lease, TaskRecord, TaskSpec } from '../queue/task.js';
-import type { Outage } from './outage/outage-state.js';
-import type { ExecutionId, PeerMessage, PeerView, WorkerEffect, WorkerRole } from './port.js';
-import type { Losses, QueueView, SubmissionWatch, Survey } from './queue/queue-state.js';
-import type { OwnedTask } from './running/task-state.js';
-import type { WorkerTimings } from './timings.js';
+import type { StoreCall, StoreOutcome } from '../../cloud/store-calls.ts';
+import type { DeadlinePolicy } from '../../deadline/policy.ts';
+import type { Resources } from '../../hardware/resources.ts';
+import type { Device } from '../../sizes/gpus.ts';
+import type { OnDemandWish } from '../../spec/on-demand.ts';
+import type { TasksWorkload } from '../../spec/spec.ts';
+import type { MonoMs, Rng, WallMs } from '../../time.ts';
+import type { Ending } from '../gates/decide.ts';
+import type { Lease, TaskRecord, TaskSpec } from '../queue/task.ts';
+import type { Outage } from './outage/outage-state.ts';
+import type { ExecutionId, PeerMessage, PeerView, WorkerEffect, WorkerRole } from './port.ts';
+import type { Losses, QueueView, SubmissionWatch, Survey } from './queue/queue-state.ts';
+import type { OwnedTask } from './running/task-state.ts';
+import type { WorkerTimings } from './timings.ts';
 
 export interface WorkerIdentity {
   /** The EC2 instance ID. Leases name their holder by it. */

@@ -1,9 +1,9 @@
 /** The two things that every part of the worker can do during a step: emit effects, and ask to be woken up. */
 
-import type { LogFields, LogLevel } from '../../log.js';
-import { earliest, type MonoMs } from '../../time.js';
-import type { ReadonlyState, ReadonlyTask } from './access.js';
-import type { ExecutionId, WorkerEffect } from './port.js';
+import type { LogFields, LogLevel } from '../../log.ts';
+import { earliest, type MonoMs } from '../../time.ts';
+import type { ReadonlyState, ReadonlyTask } from './access.ts';
+import type { ExecutionId, WorkerEffect } from './port.ts';
 
 /**
  * If `dueMs` is in the future, schedules a wake-up for that time and returns true. Otherwise the time has come, and it

@@ -1,11 +1,11 @@
 /** Summarizes the worker for the agent's status pages, so that the agent does not depend on the layout of its state. */
 
-import type { OpenTasks } from '../../scaling/demand.js';
-import type { MonoMs } from '../../time.js';
-import type { ReadonlyState, ReadonlyTask } from './access.js';
-import type { Survey } from './queue/queue-state.js';
-import type { ProgramStatus } from './running/task-state.js';
-import type { WorkerPhase } from './state.js';
+import type { OpenTasks } from '../../scaling/demand.ts';
+import type { MonoMs } from '../../time.ts';
+import type { ReadonlyState, ReadonlyTask } from './access.ts';
+import type { Survey } from './queue/queue-state.ts';
+import type { ProgramStatus } from './running/task-state.ts';
+import type { WorkerPhase } from './state.ts';
 
 export interface WorkerSummary {
   readonly phase: WorkerPhase;

@@ -1,16 +1,16 @@
 /** Applies what the host reports about one execution. */
 
-import { MAX_SIGNALED } from '../queue/reports/attempt-extras.js';
-import type { Writable } from './access.js';
-import { requestReplan } from './drain/drain.js';
-import { cancelOffer } from './drain/handoff.js';
-import { endRescue } from './drain/rescue.js';
-import type { WorkerEvent } from './port.js';
-import { handleOutputResult } from './running/ending.js';
-import { handleActivity } from './running/idle-reports.js';
-import { handleCarried, handleProgramEnded, handleProgramStarted } from './running/program.js';
-import { handleInherited, handleMarker, handleSaved, handleSaveFailed, handleSaveNeedless } from './running/saves.js';
-import { handleSaveBegun } from './running/unsaved.js';
+import { MAX_SIGNALED } from '../queue/reports/attempt-extras.ts';
+import type { Writable } from './access.ts';
+import { requestReplan } from './drain/drain.ts';
+import { cancelOffer } from './drain/handoff.ts';
+import { endRescue } from './drain/rescue.ts';
+import type { WorkerEvent } from './port.ts';
+import { handleOutputResult } from './running/ending.ts';
+import { handleActivity } from './running/idle-reports.ts';
+import { handleCarried, handleProgramEnded, handleProgramStarted } from './running/program.ts';
+import { handleInherited, handleMarker, handleSaved, handleSaveFailed, handleSaveNeedless } from './running/saves.ts';
+import { handleSaveBegun } from './running/unsaved.ts';
 
 type TaskEvent = Extract<WorkerEvent, { readonly task: string }>;
 

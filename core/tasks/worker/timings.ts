@@ -1,5 +1,5 @@
 /** The worker's intervals and timeouts. Each has one value for the `lan` preset and one for `local`, as in gossip. */
-import { MINUTE_MS, SECOND_MS } from '../../units.js';
+import { MINUTE_MS, SECOND_MS } from '../../units.ts';
 
 const TIMINGS = {
   /** How long an idle worker waits per list request. A higher value saves requests but delays new tasks. */

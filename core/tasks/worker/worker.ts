@@ -18,17 +18,17 @@
  *     informing peers        publish.ts, on-demand-request.ts, survey.ts
  */
 
-import type { StoreOutcome } from '../../cloud/store-calls.js';
-import { mustExist } from '../../invariant.js';
-import { success } from '../../result.js';
-import { randomInt } from '../../rng.js';
-import { CLOSING_MS } from '../../scaling/demand.js';
-import { after, type Context, type MonoMs, monoMs, NEVER } from '../../time.js';
-import type { ReadonlyState, Writable } from './access.js';
-import { beginEvacuation, reconcileDrain, requestReplan } from './drain/drain.js';
-import { handleRunning } from './drain/handoff.js';
-import { handleInputsPrepared, handlePrepare, reconcilePreparations } from './drain/prepare-receiver.js';
-import { reconcilePrepareRequests } from './drain/prepare-sender.js';
+import type { StoreOutcome } from '../../cloud/store-calls.ts';
+import { mustExist } from '../../invariant.ts';
+import { success } from '../../result.ts';
+import { randomInt } from '../../rng.ts';
+import { CLOSING_MS } from '../../scaling/demand.ts';
+import { after, type Context, type MonoMs, monoMs, NEVER } from '../../time.ts';
+import type { ReadonlyState, Writable } from './access.ts';
+import { beginEvacuation, reconcileDrain, requestReplan } from './drain/drain.ts';
+import { handleRunning } from './drain/handoff.ts';
+import { handleInputsPrepared, handlePrepare, reconcilePreparations } from './drain/prepare-receiver.ts';
+import { reconcilePrepareRequests } from './drain/prepare-sender.ts';
 import {
   expireReservations,
   handleKeep,
@@ -36,34 +36,34 @@ import {
   handleRelease,
   handleTake,
   handleYours,
-} from './drain/receive.js';
-import { reconcileRescues } from './drain/rescue.js';
-import { MAX_STOP_MS } from './drain/stop-times.js';
-import { reconcileAccess, recordAccess } from './outage/access.js';
-import { handleNodesFound, reconcileConfirmation, trackMissingPeers } from './outage/confirmation.js';
-import { noOutage } from './outage/outage-state.js';
-import type { PeerMessage, PeerView, WorkerEffect, WorkerEvent } from './port.js';
-import { reconcilePublish } from './publish.js';
-import { countUnarchived, reconcileArchive, reconcileOrphans } from './queue/archive.js';
-import { reconcileSelection } from './queue/choose.js';
-import { emptyGateUpdates, reconcileGates } from './queue/gates.js';
-import { reconcileOnDemandRequest } from './queue/on-demand-request.js';
-import { noteAnnouncement, requireFullPoll } from './queue/partial-poll.js';
-import { pollSoon, reconcilePoll } from './queue/poll.js';
-import type { QueueView } from './queue/queue-state.js';
-import { emptySubmissionWatch, reconcileSubmissions } from './queue/submissions.js';
-import { reconcileSurvey } from './queue/survey.js';
-import { handleNodeDescribed } from './queue/suspects.js';
-import { respondToPeer } from './requests.js';
-import { handleLeaseResponse, reconcileTask } from './running/holding.js';
-import { reconcileIdleReports } from './running/idle-reports.js';
-import { reconcileNodeProblem } from './running/node-problem.js';
-import type { WorkerOptions, WorkerState } from './state.js';
-import { emit, log, scheduleIfFuture } from './step.js';
-import { handleTaskEvent } from './task-events.js';
-import { WORKER_TIMINGS } from './timings.js';
+} from './drain/receive.ts';
+import { reconcileRescues } from './drain/rescue.ts';
+import { MAX_STOP_MS } from './drain/stop-times.ts';
+import { reconcileAccess, recordAccess } from './outage/access.ts';
+import { handleNodesFound, reconcileConfirmation, trackMissingPeers } from './outage/confirmation.ts';
+import { noOutage } from './outage/outage-state.ts';
+import type { PeerMessage, PeerView, WorkerEffect, WorkerEvent } from './port.ts';
+import { reconcilePublish } from './publish.ts';
+import { countUnarchived, reconcileArchive, reconcileOrphans } from './queue/archive.ts';
+import { reconcileSelection } from './queue/choose.ts';
+import { emptyGateUpdates, reconcileGates } from './queue/gates.ts';
+import { reconcileOnDemandRequest } from './queue/on-demand-request.ts';
+import { noteAnnouncement, requireFullPoll } from './queue/partial-poll.ts';
+import { pollSoon, reconcilePoll } from './queue/poll.ts';
+import type { QueueView } from './queue/queue-state.ts';
+import { emptySubmissionWatch, reconcileSubmissions } from './queue/submissions.ts';
+import { reconcileSurvey } from './queue/survey.ts';
+import { handleNodeDescribed } from './queue/suspects.ts';
+import { respondToPeer } from './requests.ts';
+import { handleLeaseResponse, reconcileTask } from './running/holding.ts';
+import { reconcileIdleReports } from './running/idle-reports.ts';
+import { reconcileNodeProblem } from './running/node-problem.ts';
+import type { WorkerOptions, WorkerState } from './state.ts';
+import { emit, log, scheduleIfFuture } from './step.ts';
+import { handleTaskEvent } from './task-events.ts';
+import { WORKER_TIMINGS } from './timings.ts';
 
-export type { WorkerOptions, WorkerState } from './state.js';
+export type { WorkerOptions, WorkerState } from './state.ts';
 
 interface WorkerStep {
   readonly state: WorkerState;

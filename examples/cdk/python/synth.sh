@@ -12,7 +12,7 @@ mkdir -p "$work"
 test -f "$work/sources/java/pom.xml"
 
 python3 -m venv "$work/venv"
-wheel=$(cd "$root" && npx tsx scripts/wheel.ts --no-build "$(realpath "$work")/wheels")
+wheel=$(cd "$root" && node scripts/wheel.ts --no-build "$(realpath "$work")/wheels")
 "$work/venv/bin/pip" install --quiet --disable-pip-version-check "$wheel"
 cd "$work"
 CDK_OUTDIR="$work/cdk.out" JSII_SILENCE_WARNING_END_OF_LIFE_NODE_VERSION=1 "$work/venv/bin/python" "$here/app.py"

@@ -1,8 +1,8 @@
+import { NEEDS_HISTORY } from '@synkti/testing/releases';
 import { describe, expect, it } from 'vitest';
-import { NEEDS_HISTORY } from '../../released/releases.js';
-import { baselinePlayer } from './baseline.js';
-import { boundOf } from './bill.js';
-import { parseTrace } from './trace.js';
+import { baselinePlayer } from './baseline.ts';
+import { boundOf } from './bill.ts';
+import { parseTrace } from './trace.ts';
 
 describe('the baseline of the benchmark', NEEDS_HISTORY, () => {
   it('still runs in the simulation', async () => {

@@ -5,15 +5,17 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, 
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { hasCommit, RELEASES } from '@synkti/testing/releases';
 import { build, type Plugin } from 'esbuild';
-import { hasCommit, RELEASES } from '../../released/releases.js';
-import type { Player } from './play.js';
+import type { Player } from './play.ts';
 
 export const BASELINE = RELEASES[3];
 export const hasBaseline = (): boolean => hasCommit(BASELINE.commit);
 
 const ROOT = join(import.meta.dirname, '../../..');
-const PRODUCT = ['core', 'agent', 'aws', 'lambda', 'tools/client'];
+const PRODUCT = ['core', 'agent', 'aws', 'lambda'];
+/** The hosts submit and retry tasks with these files of the release. */
+const JOBS = ['put', 'after', 'retry'].map((name) => `./tools/client/tasks/${name}.ts`);
 
 /**
  * These files of the simulation host the node, the worker, the functions, and the submission. All that they import from the
@@ -30,9 +32,6 @@ const MOVED: Readonly<Record<string, string>> = {
   'core/node/scaling/sizing.ts': 'core/node/sizing.ts',
   'core/tasks/queue/arrays/member-id.ts': 'core/tasks/queue/arrays.ts',
   'core/tasks/worker/drain/note.ts': 'core/tasks/worker/note.ts',
-  'tools/client/tasks/repeat/retry.ts': 'tools/client/tasks/retry.ts',
-  'tools/client/tasks/submit/after.ts': 'tools/client/tasks/after.ts',
-  'tools/client/tasks/submit/put.ts': 'tools/client/tasks/put.ts',
 };
 
 /** The hosts use these files only for requests that the release lacks and no recorded workload has, so they keep them. */
@@ -41,10 +40,11 @@ const ADDED = new Set(['core/sizes/fit.ts', 'core/tasks/worker/running/ending.ts
 const importsFrom = (folder: string): Plugin => ({
   name: 'release',
   setup({ onResolve }) {
-    onResolve({ filter: /^\.\./ }, ({ importer, path }) => {
-      const file = relative(ROOT, join(importer, '..', path)).replace(/\.js$/, '.ts');
-      if (!HOSTS.test(relative(ROOT, importer)) || !PRODUCT.some((part) => file.startsWith(`${part}/`))) return null;
-      if (ADDED.has(file)) return null;
+    onResolve({ filter: /^@synkti\// }, ({ importer, path }) => {
+      const file = `${path.slice('@synkti/'.length)}.ts`;
+      if (!HOSTS.test(relative(ROOT, importer)) || ADDED.has(file)) return null;
+      if (file.startsWith('jobs/')) return { path: join(folder, 'jobs.ts') };
+      if (!PRODUCT.some((part) => file.startsWith(`${part}/`))) return null;
       const found = join(folder, MOVED[file] ?? file);
       return existsSync(found)
         ? { path: found }
@@ -62,6 +62,7 @@ async function buildPlayer(): Promise<{ readonly playWorkload: Player }> {
     });
     execFileSync('tar', ['-x', '-C', folder], { input: archive });
     symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
+    writeFileSync(join(folder, 'jobs.ts'), JOBS.map((path) => `export * from '${path}';\n`).join(''));
     const outfile = join(folder, 'player.mjs');
     await build({
       entryPoints: [join(import.meta.dirname, 'play.ts')],

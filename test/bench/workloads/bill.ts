@@ -1,7 +1,7 @@
 /** The arithmetic of the benchmark: the lower bound, and the parts of a bill. All amounts are in dollars. */
-import { HOUR_MS } from '../../../core/units.js';
-import { ADDRESS_AND_VOLUME, GET, PUT_OR_LIST } from './prices.js';
-import type { TraceTask } from './trace.js';
+import { HOUR_MS } from '@synkti/core/units';
+import { ADDRESS_AND_VOLUME, GET, PUT_OR_LIST } from './prices.ts';
+import type { TraceTask } from './trace.ts';
 
 export const PARTS = {
   work: 'work (the bound)',

@@ -1,9 +1,9 @@
 /** Finds the instance type with which a workload costs least, if the cluster has the same limits but no other type. */
-import { fits } from '../../../core/hardware/resources.js';
-import { boundOf, totalOf } from './bill.js';
-import type { Player, Result } from './play.js';
-import { capacityOf, hourlyPrice, TYPES } from './prices.js';
-import type { TraceTask } from './trace.js';
+import { fits } from '@synkti/core/hardware/resources';
+import { boundOf, totalOf } from './bill.ts';
+import type { Player, Result } from './play.ts';
+import { capacityOf, hourlyPrice, TYPES } from './prices.ts';
+import type { TraceTask } from './trace.ts';
 
 /**
  * The types that hold every task, cheapest first. More memory for the same vCPUs is left out if it cannot help, because no

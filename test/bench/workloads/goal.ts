@@ -1,7 +1,7 @@
 /** The goal for the benchmark "Sizes of nodes" in docs/figures.md. */
-import { SECOND_MS } from '../../../core/units.js';
-import { totalOf } from './bill.js';
-import { dollars, type Summary } from './report.js';
+import { SECOND_MS } from '@synkti/core/units';
+import { totalOf } from './bill.ts';
+import { dollars, type Summary } from './report.ts';
 
 /** In dollars. With less work than this, the bill is mostly that of a start and a stop, and has no goal. */
 export const SMALL_BOUND = 0.5;

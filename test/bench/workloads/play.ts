@@ -1,16 +1,16 @@
 /** Plays a workload on the tutorial's cluster in the simulation, and measures the bill and the waits. */
-import { seededRng } from '../../../core/rng.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { HOUR_MS, MINUTE_MS } from '../../../core/units.js';
-import { interrupt } from '../../../tools/emulator/ec2/model/life.js';
-import { timeText, Words } from '../../dst/story/words.js';
-import type { Node } from '../../dst/world/node.js';
-import { readSetup } from '../../dst/world/setup.js';
-import type { Task } from '../../dst/world/tasks.js';
-import { World } from '../../dst/world/world.js';
-import { type Bill, billOf, boundOf, type Execution, type NodeLife, type Requests, totalOf } from './bill.js';
-import { hourlyPrice, TYPES } from './prices.js';
-import { BadInput, idOf, lineOf, type TraceTask } from './trace.js';
+import { seededRng } from '@synkti/core/rng';
+import { messageOf } from '@synkti/core/text/error-message';
+import { HOUR_MS, MINUTE_MS } from '@synkti/core/units';
+import { interrupt } from '@synkti/emulator/test/internals';
+import { timeText, Words } from '../../dst/story/words.ts';
+import type { Node } from '../../dst/world/node.ts';
+import { readSetup } from '../../dst/world/setup.ts';
+import type { Task } from '../../dst/world/tasks.ts';
+import { World } from '../../dst/world/world.ts';
+import { type Bill, billOf, boundOf, type Execution, type NodeLife, type Requests, totalOf } from './bill.ts';
+import { hourlyPrice, TYPES } from './prices.ts';
+import { BadInput, idOf, lineOf, type TraceTask } from './trace.ts';
 
 /**
  * The limits of examples/init/tasks.ts. Its stack names no Region, so its VPC has two zones. A node

@@ -1,8 +1,8 @@
 /** The instance types of the tutorial's cluster, and what they cost. The prices are independent of the product's estimates. */
 
-import { taskCapacity } from '../../../core/hardware/instance-sizes.js';
-import { dominantShare, fits, type Resources } from '../../../core/hardware/resources.js';
-import { sizeOf } from '../../dst/world/setup.js';
+import { taskCapacity } from '@synkti/core/hardware/instance-sizes';
+import { dominantShare, fits, type Resources } from '@synkti/core/hardware/resources';
+import { sizeOf } from '../../dst/world/setup.ts';
 
 /** The types that `largestTask` selects in examples/init/tasks.ts. C5 lacks the largest size. */
 export const TYPES = ['large', 'xlarge', '2xlarge', '4xlarge', '8xlarge']

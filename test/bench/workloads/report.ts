@@ -1,7 +1,7 @@
 /** Combines the results of several seeds, and prints them. */
-import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
-import { type Bill, PARTS, sum, totalOf } from './bill.js';
-import type { Result } from './play.js';
+import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { type Bill, PARTS, sum, totalOf } from './bill.ts';
+import type { Result } from './play.ts';
 
 /** The means of all seeds, and the percentiles of all their waits together. */
 export interface Summary {

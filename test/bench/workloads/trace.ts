@@ -1,11 +1,11 @@
 /** Reads a recorded workload. docs/figures.md describes the format. */
-import { NO_RESOURCES, type Resources } from '../../../core/hardware/resources.js';
-import { randomBetween, randomInt, seededRng } from '../../../core/rng.js';
-import { tasksFrom } from '../../../core/tasks/queue/submission.js';
-import { wallMs } from '../../../core/time.js';
-import { SECOND_MS } from '../../../core/units.js';
-import { computing } from '../../dst/world/program.js';
-import { lowestPrice } from './prices.js';
+import { NO_RESOURCES, type Resources } from '@synkti/core/hardware/resources';
+import { randomBetween, randomInt, seededRng } from '@synkti/core/rng';
+import { tasksFrom } from '@synkti/core/tasks/queue/submission';
+import { wallMs } from '@synkti/core/time';
+import { SECOND_MS } from '@synkti/core/units';
+import { computing } from '../../dst/world/program.ts';
+import { lowestPrice } from './prices.ts';
 
 export interface TraceTask {
   readonly submitMs: number;

@@ -1,11 +1,11 @@
+import { HOUR_MS, MINUTE_MS } from '@synkti/core/units';
 import { describe, expect, it } from 'vitest';
-import { HOUR_MS, MINUTE_MS } from '../../../core/units.js';
-import { type Bill, billOf, boundOf, totalOf } from './bill.js';
-import { bestFixedSize, candidatesFor } from './fixed-size.js';
-import { missesOf } from './goal.js';
-import { playWorkload, type Result } from './play.js';
-import { type Summary, summarize, tableOf } from './report.js';
-import { BadInput, parseTrace, type TraceTask } from './trace.js';
+import { type Bill, billOf, boundOf, totalOf } from './bill.ts';
+import { bestFixedSize, candidatesFor } from './fixed-size.ts';
+import { missesOf } from './goal.ts';
+import { playWorkload, type Result } from './play.ts';
+import { type Summary, summarize, tableOf } from './report.ts';
+import { BadInput, parseTrace, type TraceTask } from './trace.ts';
 
 const HEADER = 'submit_s,run_s,cpus,memory_mib,after';
 const traceOf = (...rows: string[]): TraceTask[] => parseTrace([HEADER, ...rows].join('\n'), 'a.csv');

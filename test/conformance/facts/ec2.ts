@@ -16,7 +16,7 @@ import {
   TerminateInstancesCommand,
 } from '@aws-sdk/client-ec2';
 import { GetParameterCommand } from '@aws-sdk/client-ssm';
-import { type Context, type Fact, rejects, suite } from '../fact.js';
+import { type Context, type Fact, rejects, suite } from '../fact.ts';
 
 const TYPE = 't3.nano';
 const IMAGE = '/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-default-x86_64';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type ContextEntry, SimulateCustomPolicyCommand } from '@aws-sdk/client-iam';
-import { type Fact, suite } from '../fact.js';
+import { type Fact, suite } from '../fact.ts';
 
 export const IAM: readonly Fact[] = [
   {

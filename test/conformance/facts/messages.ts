@@ -9,8 +9,8 @@ import {
 } from '@aws-sdk/client-eventbridge';
 import { CreateSecretCommand, DeleteSecretCommand, GetSecretValueCommand } from '@aws-sdk/client-secrets-manager';
 import { SignatureV4 } from '@smithy/signature-v4';
-import { Sha256 } from '../../../aws/sha256.js';
-import { type Context, type Fact, rejects, suite } from '../fact.js';
+import { Sha256 } from '@synkti/aws/sha256';
+import { type Context, type Fact, rejects, suite } from '../fact.ts';
 
 interface Answer {
   readonly body: Readonly<Record<string, unknown>>;

@@ -13,7 +13,7 @@ import {
   PutObjectCommand,
   UploadPartCommand,
 } from '@aws-sdk/client-s3';
-import { type Context, type Fact, rejects, suite } from '../fact.js';
+import { type Context, type Fact, rejects, suite } from '../fact.ts';
 
 const FAILED = 'At least one of the pre-conditions you specified did not hold';
 const NO_KEY = 'The specified key does not exist.';

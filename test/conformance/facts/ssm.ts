@@ -7,8 +7,8 @@ import {
   PutParameterCommand,
   SendCommandCommand,
 } from '@aws-sdk/client-ssm';
-import { inParallel } from '../../../aws/parallel.js';
-import { type Context, type Fact, pause, rejects, suite } from '../fact.js';
+import { inParallel } from '@synkti/aws/parallel';
+import { type Context, type Fact, pause, rejects, suite } from '../fact.ts';
 
 const RECORDED = 'sustinbebustin/understudy: docs/research/ssm-parameters.md';
 

@@ -22,9 +22,9 @@ import {
   RegisterTargetsCommand,
 } from '@aws-sdk/client-elastic-load-balancing-v2';
 import { GetParameterCommand } from '@aws-sdk/client-ssm';
-import { ANSWERS, lambda, ROLE } from '../../tools/emulator/cloudformation/functions.js';
-import { type Context, type Fact, rejects, suite } from '../fact.js';
-import { launchOf } from './ec2.js';
+import { ANSWERS, lambda, ROLE } from '@synkti/emulator/test/cloudformation/functions';
+import { type Context, type Fact, rejects, suite } from '../fact.ts';
+import { launchOf } from './ec2.ts';
 
 async function subnetsOf({ clients }: Context) {
   const Filters = [{ Name: 'default-for-az', Values: ['true'] }];

@@ -3,12 +3,12 @@
  * timeouts on the slowest way out. None is fitted to what runs have shown.
  */
 
-import { MAX_PREPARATION_WAIT_MS } from '../../../core/node/drain/tasks.js';
-import { NODE_TIMINGS } from '../../../core/node/timings.js';
-import { orphanGraceMs, WORKER_TIMINGS } from '../../../core/tasks/worker/timings.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import { type Setup, sizeOf } from '../world/setup.js';
-import { probationMs } from './zone-share.js';
+import { MAX_PREPARATION_WAIT_MS } from '@synkti/core/node/drain/tasks';
+import { NODE_TIMINGS } from '@synkti/core/node/timings';
+import { orphanGraceMs, WORKER_TIMINGS } from '@synkti/core/tasks/worker/timings';
+import { MINUTE_MS } from '@synkti/core/units';
+import { type Setup, sizeOf } from '../world/setup.ts';
+import { probationMs } from './zone-share.ts';
 
 /** The time that the reconciler leaves to the agents, beyond their own timeouts. */
 const AGENT_GRACE_MS = 5 * MINUTE_MS;

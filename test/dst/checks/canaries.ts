@@ -1,13 +1,13 @@
 /** How a cluster whose nodes are all sick spends new ones: see "Most nodes are unhealthy" in docs/design/failover.md. */
-import { NODE_TIMINGS } from '../../../core/node/timings.js';
-import { isCurrent } from '../../../core/spec/revision.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import { timeText } from '../story/words.js';
-import type { Node } from '../world/node.js';
-import type { World } from '../world/world.js';
-import type { Concern, Situation } from './concern.js';
-import { wouldLaunch } from './supply.js';
-import { Violation } from './violation.js';
+import { NODE_TIMINGS } from '@synkti/core/node/timings';
+import { isCurrent } from '@synkti/core/spec/revision';
+import { MINUTE_MS } from '@synkti/core/units';
+import { timeText } from '../story/words.ts';
+import type { Node } from '../world/node.ts';
+import type { World } from '../world/world.ts';
+import type { Concern, Situation } from './concern.ts';
+import { wouldLaunch } from './supply.ts';
+import { Violation } from './violation.ts';
 
 const isSick = ({ machine, hasBeenWell, isStaying }: Node): boolean =>
   hasBeenWell && isStaying && machine?.isSick === true;

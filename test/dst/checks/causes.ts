@@ -2,16 +2,17 @@
  * The excuses that the checks accept. Each function returns a cause only if the faults and commands of the story have made
  * it true, and says which issues of `synkti status` name it. So an issue alone excuses nothing.
  */
-import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import type { Issue } from '../../../tools/client/view/view.js';
-import { type Node, names } from '../world/node.js';
-import { behaviorOf, neverSaves, restoredSteps } from '../world/program.js';
-import type { Task } from '../world/tasks.js';
-import type { World } from '../world/world.js';
-import type { Cause, Situation } from './concern.js';
-import { hasCapacity, isPausedNow } from './supply.js';
-import { hasVersion } from './versions.js';
+
+import type { Issue } from '@synkti/client/view';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import { MINUTE_MS } from '@synkti/core/units';
+import { type Node, names } from '../world/node.ts';
+import { behaviorOf, neverSaves, restoredSteps } from '../world/program.ts';
+import type { Task } from '../world/tasks.ts';
+import type { World } from '../world/world.ts';
+import type { Cause, Situation } from './concern.ts';
+import { hasCapacity, isPausedNow } from './supply.ts';
+import { hasVersion } from './versions.ts';
 
 type Kinds = readonly Issue['kind'][];
 

@@ -1,8 +1,8 @@
-import type { PoolSpec } from '../../../core/spec/spec.js';
-import type { Issue } from '../../../tools/client/view/view.js';
-import type { World } from '../world/world.js';
-import type { Bounds } from './bounds.js';
-import type { CheckName } from './violation.js';
+import type { Issue } from '@synkti/client/view';
+import type { PoolSpec } from '@synkti/core/spec/spec';
+import type { World } from '../world/world.ts';
+import type { Bounds } from './bounds.ts';
+import type { CheckName } from './violation.ts';
 
 /** Something that is not as it should be. It becomes a violation if it outlasts its bound. */
 export interface Concern {

@@ -1,14 +1,14 @@
 /** A deadline is met, unless one of the conditions of "Finish a job by a deadline" in docs/hardware.md applies. */
-import { MINUTE_MS } from '../../../core/units.js';
-import type { Node } from '../world/node.js';
-import { behaviorOf, neverSaves } from '../world/program.js';
-import type { Task } from '../world/tasks.js';
-import type { World } from '../world/world.js';
-import { causeIf } from './causes.js';
-import type { Concern } from './concern.js';
-import { hasCapacity, workingPools } from './supply.js';
-import { fits } from './task-concerns.js';
-import { Violation } from './violation.js';
+import { MINUTE_MS } from '@synkti/core/units';
+import type { Node } from '../world/node.ts';
+import { behaviorOf, neverSaves } from '../world/program.ts';
+import type { Task } from '../world/tasks.ts';
+import type { World } from '../world/world.ts';
+import { causeIf } from './causes.ts';
+import type { Concern } from './concern.ts';
+import { hasCapacity, workingPools } from './supply.ts';
+import { fits } from './task-concerns.ts';
+import { Violation } from './violation.ts';
 
 /** The manual assumes this time for the start of a node. */
 const START_MS = 2 * MINUTE_MS;

@@ -1,12 +1,12 @@
 /** What the world knows about each deployment: whether it is a rollback, when it began, and whether anything served then. */
-import { TAG } from '../../../core/cloud/tags.js';
-import { isProofOf } from '../../../core/release/record.js';
-import { withoutImage, workloadsDigest } from '../../../core/spec/revision.js';
-import type { Spec } from '../../../core/spec/spec.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import type { Node } from '../world/node.js';
-import type { Deployment } from '../world/stack.js';
-import type { World } from '../world/world.js';
+import { TAG } from '@synkti/core/cloud/tags';
+import { isProofOf } from '@synkti/core/release/record';
+import { withoutImage, workloadsDigest } from '@synkti/core/spec/revision';
+import type { Spec } from '@synkti/core/spec/spec';
+import { MINUTE_MS } from '@synkti/core/units';
+import type { Node } from '../world/node.ts';
+import type { Deployment } from '../world/stack.ts';
+import type { World } from '../world/world.ts';
 
 /** A new machine image alone replaces only one node. */
 export const versionOf = ({ launch, workloads }: Spec): string =>

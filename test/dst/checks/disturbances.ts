@@ -5,8 +5,9 @@
  * The others keep agents from seeing or acting, such as an outage or a partition. The bounds wait for those, but only for
  * as long as one of the nodes that they hit is there.
  */
-import type { Node } from '../world/node.js';
-import type { EventQueue } from '../world/queue.js';
+
+import type { EventQueue } from '@synkti/testing/event-queue';
+import type { Node } from '../world/node.ts';
 
 interface Hold {
   readonly untilMs: number;

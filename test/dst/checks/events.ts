@@ -7,16 +7,16 @@
  * - A deployed version is announced, and so are its failure and its arrival on all nodes.
  * - A rollback that EC2 gives no node raises the alarm.
  */
-import type { ClusterEvent } from '../../../core/cloud/fallback-calls.js';
-import type { NamedVersion } from '../../../core/release/node-versions.js';
-import { workloadsDigest } from '../../../core/spec/revision.js';
-import type { Spec } from '../../../core/spec/spec.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import type { World } from '../world/world.js';
-import type { Concern } from './concern.js';
-import { runs } from './deployments.js';
-import { hasCapacity, isPausedNow } from './supply.js';
-import { Violation } from './violation.js';
+import type { ClusterEvent } from '@synkti/core/cloud/fallback-calls';
+import type { NamedVersion } from '@synkti/core/release/node-versions';
+import { workloadsDigest } from '@synkti/core/spec/revision';
+import type { Spec } from '@synkti/core/spec/spec';
+import { MINUTE_MS } from '@synkti/core/units';
+import type { World } from '../world/world.ts';
+import type { Concern } from './concern.ts';
+import { runs } from './deployments.ts';
+import { hasCapacity, isPausedNow } from './supply.ts';
+import { Violation } from './violation.ts';
 
 /** A claim of a function that has failed delays an event by one more run of the reconciler. */
 const RUNS = 2;

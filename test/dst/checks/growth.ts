@@ -2,10 +2,10 @@
  * Nothing keeps growing while a cluster is left alone. Each measure is sampled over windows of six hours. It fails if it
  * has risen in each of four windows in a row without a change of the whole cluster, which takes a story of more than a day.
  */
-import { HOUR_MS, MINUTE_MS } from '../../../core/units.js';
-import type { Machine } from '../world/machine.js';
-import type { World } from '../world/world.js';
-import { Violation } from './violation.js';
+import { HOUR_MS, MINUTE_MS } from '@synkti/core/units';
+import type { Machine } from '../world/machine.ts';
+import type { World } from '../world/world.ts';
+import { Violation } from './violation.ts';
 
 const SAMPLE_MS = 10 * MINUTE_MS;
 const WINDOW_MS = 6 * HOUR_MS;

@@ -2,13 +2,13 @@
  * Agents alone make a service whole again soon after losses and brief shortages. Without a reconciler, nothing else moves
  * their nodes, so one short bound covers all that is left to do.
  */
-import { isCurrent } from '../../../core/spec/revision.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import { names } from '../world/node.js';
-import type { World } from '../world/world.js';
-import type { Concern, Situation } from './concern.js';
-import { serviceConcerns } from './service-concerns.js';
-import { isPausedNow } from './supply.js';
+import { isCurrent } from '@synkti/core/spec/revision';
+import { MINUTE_MS } from '@synkti/core/units';
+import { names } from '../world/node.ts';
+import type { World } from '../world/world.ts';
+import type { Concern, Situation } from './concern.ts';
+import { serviceConcerns } from './service-concerns.ts';
+import { isPausedNow } from './supply.ts';
 
 /** For all nodes together. A handover needs a launch and a drain, and only the first one needs a proof. */
 const UPDATE_MS = 20 * MINUTE_MS;

@@ -1,17 +1,17 @@
 /** What each launch costs, and where it puts its node: docs/concepts.md#when-spot-has-no-capacity and docs/design/zones.md. */
 
-import { TAG } from '../../../core/cloud/tags.js';
-import { poolName } from '../../../core/safety/check.js';
-import type { PoolSpec } from '../../../core/spec/spec.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import type { Node } from '../world/node.js';
-import type { World } from '../world/world.js';
-import { listedNodes } from './causes.js';
-import { hasCapacity, isAllBase, poolsOfSlot, workingPools } from './supply.js';
-import { promisedSurge } from './surge.js';
-import { hasSoundVersion } from './versions.js';
-import { Violation } from './violation.js';
-import { hasShare } from './zone-share.js';
+import { TAG } from '@synkti/core/cloud/tags';
+import { poolName } from '@synkti/core/safety/check';
+import type { PoolSpec } from '@synkti/core/spec/spec';
+import { MINUTE_MS } from '@synkti/core/units';
+import type { Node } from '../world/node.ts';
+import type { World } from '../world/world.ts';
+import { listedNodes } from './causes.ts';
+import { hasCapacity, isAllBase, poolsOfSlot, workingPools } from './supply.ts';
+import { promisedSurge } from './surge.ts';
+import { hasSoundVersion } from './versions.ts';
+import { Violation } from './violation.ts';
+import { hasShare } from './zone-share.ts';
 
 /** The attempts of one launch, and what its caller knows of other nodes and of EC2, are no older than this. */
 const RECENT_MS = 3 * MINUTE_MS;

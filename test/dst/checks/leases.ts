@@ -2,9 +2,9 @@
  * What must never happen to a task. These checks read the history of leases in S3 itself, so they do not depend on what nodes
  * believe.
  */
-import { stateInGate } from '../../../core/tasks/gates/decide.js';
-import { parseGate } from '../../../core/tasks/gates/gate.js';
-import { expandOpenKey, parseArrayPart } from '../../../core/tasks/queue/arrays/arrays.js';
+import { stateInGate } from '@synkti/core/tasks/gates/decide';
+import { parseGate } from '@synkti/core/tasks/gates/gate';
+import { expandOpenKey, parseArrayPart } from '@synkti/core/tasks/queue/arrays/arrays';
 import {
   type ArrayEntry,
   ENDED,
@@ -12,17 +12,17 @@ import {
   parseArrayKey,
   parseLeaseKey,
   parseOpenKey,
-} from '../../../core/tasks/queue/keys.js';
-import { parseLease, parseRecordLine } from '../../../core/tasks/queue/parse.js';
-import { type Lease, parseTaskKey, type TaskSpec, taskKey } from '../../../core/tasks/queue/task.js';
-import { freeResources } from '../../../core/tasks/worker/resources.js';
-import type { Machine } from '../world/machine.js';
-import { behaviorOf, restoredSteps } from '../world/program.js';
-import type { StoredObject } from '../world/s3.js';
-import { hasEnded } from '../world/tasks.js';
-import type { World } from '../world/world.js';
-import { checkRequestsOnStart } from './requests.js';
-import { Violation } from './violation.js';
+} from '@synkti/core/tasks/queue/keys';
+import { parseLease, parseRecordLine } from '@synkti/core/tasks/queue/parse';
+import { type Lease, parseTaskKey, type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
+import { freeResources } from '@synkti/core/tasks/worker/resources';
+import type { StoredObject } from '@synkti/testing/model-s3';
+import type { Machine } from '../world/machine.ts';
+import { behaviorOf, restoredSteps } from '../world/program.ts';
+import { hasEnded } from '../world/tasks.ts';
+import type { World } from '../world/world.ts';
+import { checkRequestsOnStart } from './requests.ts';
+import { Violation } from './violation.ts';
 
 function membersIn(entry: ArrayEntry, body: string): string[] {
   const part = parseArrayPart(body);

@@ -1,12 +1,12 @@
 /** What a cluster may launch and cost while its nodes fail: see "Limits on the bill" in docs/scaling.md. */
 
-import { TAG } from '../../../core/cloud/tags.js';
-import { DAY_MS, MINUTE_MS } from '../../../core/units.js';
-import { type Node, names } from '../world/node.js';
-import type { World } from '../world/world.js';
-import type { Concern } from './concern.js';
-import { hasCapacity, isPausedNow, workingPools } from './supply.js';
-import { Violation } from './violation.js';
+import { TAG } from '@synkti/core/cloud/tags';
+import { DAY_MS, MINUTE_MS } from '@synkti/core/units';
+import { type Node, names } from '../world/node.ts';
+import type { World } from '../world/world.ts';
+import type { Concern } from './concern.ts';
+import { hasCapacity, isPausedNow, workingPools } from './supply.ts';
+import { Violation } from './violation.ts';
 
 /** A caller may follow a limit for this long after a user has lowered it, and may know of an interruption for as long. */
 const STALE_MS = 3 * MINUTE_MS;

@@ -1,19 +1,19 @@
 /** What no node may ever do. These checks run before each effect, and once per second. */
-import { planDrain } from '../../../core/drain/plan.js';
-import { GOSSIP_PRESETS } from '../../../core/gossip/config.js';
-import type { NodeEffect } from '../../../core/node/port.js';
-import { NODE_TIMINGS } from '../../../core/node/timings.js';
-import { isPaused, slotsOf } from '../../../core/spec/spec.js';
-import { MAX_STOP_MS } from '../../../core/tasks/worker/drain/stop-times.js';
-import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
-import { COARSE_MS, type Machine } from '../world/machine.js';
-import { type Node, names } from '../world/node.js';
-import { MEMORY_MIB, targetGroupArn, WORKER_STOP_MS } from '../world/setup.js';
-import type { World } from '../world/world.js';
-import { immovableTasks } from './causes.js';
-import { isPausedNow } from './supply.js';
-import { promisedSurge } from './surge.js';
-import { Violation } from './violation.js';
+import { planDrain } from '@synkti/core/drain/plan';
+import { GOSSIP_PRESETS } from '@synkti/core/gossip/config';
+import type { NodeEffect } from '@synkti/core/node/port';
+import { NODE_TIMINGS } from '@synkti/core/node/timings';
+import { isPaused, slotsOf } from '@synkti/core/spec/spec';
+import { MAX_STOP_MS } from '@synkti/core/tasks/worker/drain/stop-times';
+import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { COARSE_MS, type Machine } from '../world/machine.ts';
+import { type Node, names } from '../world/node.ts';
+import { MEMORY_MIB, targetGroupArn, WORKER_STOP_MS } from '../world/setup.ts';
+import type { World } from '../world/world.ts';
+import { immovableTasks } from './causes.ts';
+import { isPausedNow } from './supply.ts';
+import { promisedSurge } from './surge.ts';
+import { Violation } from './violation.ts';
 
 /**
  * How long two nodes may hold one slot by mistake. An update can miss a member, which then gets it in its next full

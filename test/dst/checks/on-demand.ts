@@ -1,11 +1,11 @@
 /** Tasks that ask for On-Demand nodes get them, and nothing else does: docs/hardware.md#run-a-job-on-demand-instead-of-on-spot. */
-import { MINUTE_MS } from '../../../core/units.js';
-import { type Node, names } from '../world/node.js';
-import { behaviorOf } from '../world/program.js';
-import type { Task } from '../world/tasks.js';
-import type { World } from '../world/world.js';
-import { hasCapacity } from './supply.js';
-import { Violation } from './violation.js';
+import { MINUTE_MS } from '@synkti/core/units';
+import { type Node, names } from '../world/node.ts';
+import { behaviorOf } from '../world/program.ts';
+import type { Task } from '../world/tasks.ts';
+import type { World } from '../world/world.ts';
+import { hasCapacity } from './supply.ts';
+import { Violation } from './violation.ts';
 
 /** A launch can follow its reason by this long, for example in the reconciler's next run. */
 const RECENT_MS = 6 * MINUTE_MS;

@@ -3,12 +3,12 @@
  * the world, and not at what nodes believe.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { MINUTE_MS } from '../../../core/units.js';
-import type { Machine } from '../world/machine.js';
-import { CLEAR_WEATHER } from '../world/network.js';
-import type { Program } from '../world/program.js';
-import type { World } from '../world/world.js';
-import { Violation } from './violation.js';
+import { MINUTE_MS } from '@synkti/core/units';
+import type { Machine } from '../world/machine.ts';
+import { CLEAR_WEATHER } from '../world/network.ts';
+import type { Program } from '../world/program.ts';
+import type { World } from '../world/world.ts';
+import { Violation } from './violation.ts';
 
 const INTERVAL_S = 2;
 /** These are the figures of the manual. */

@@ -2,14 +2,14 @@
  * Compares the outcomes of the two stories of a pair (story/pairs.ts). The second one must not end worse than the first.
  * Only a rule of the manual excuses a difference, and only if the faults and commands of the story have made it apply.
  */
-import { behaviorOf } from '../world/program.js';
-import { flawIn } from '../world/services.js';
-import type { Task } from '../world/tasks.js';
-import type { World } from '../world/world.js';
-import { runs, versionOf } from './deployments.js';
-import { isLate } from './on-demand.js';
-import { hasCapacity, isPausedNow } from './supply.js';
-import { Violation } from './violation.js';
+import { behaviorOf } from '../world/program.ts';
+import { flawIn } from '../world/services.ts';
+import type { Task } from '../world/tasks.ts';
+import type { World } from '../world/world.ts';
+import { runs, versionOf } from './deployments.ts';
+import { isLate } from './on-demand.ts';
+import { hasCapacity, isPausedNow } from './supply.ts';
+import { Violation } from './violation.ts';
 
 /** What the second story adds: a fault that passes, a task that may get On-Demand, or a larger cluster or surge. */
 export type Addition = 'fault' | 'task' | 'size';

@@ -1,11 +1,11 @@
 /** No step of a rollout comes sooner than docs/design/rollouts.md says. The bounds of the other checks cover steps that are late. */
-import { TAG } from '../../../core/cloud/tags.js';
-import { NODE_TIMINGS } from '../../../core/node/timings.js';
-import type { ReleaseRecord } from '../../../core/release/record.js';
-import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
-import type { Machine } from '../world/machine.js';
-import type { World } from '../world/world.js';
-import { Violation } from './violation.js';
+import { TAG } from '@synkti/core/cloud/tags';
+import { NODE_TIMINGS } from '@synkti/core/node/timings';
+import type { ReleaseRecord } from '@synkti/core/release/record';
+import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import type { Machine } from '../world/machine.ts';
+import type { World } from '../world/world.ts';
+import { Violation } from './violation.ts';
 
 /** The halts of a node's update since the spec, the proof, or its agent last changed. Each of these allows another try. */
 interface Halts {

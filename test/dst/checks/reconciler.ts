@@ -1,15 +1,15 @@
 /** What the reconciler may replace, and what it must clean up: see "The reconciler" in docs/design/failover.md. */
 
-import type { Orphan } from '../../../core/cloud/fallback-calls.js';
-import { TAG } from '../../../core/cloud/tags.js';
-import type { LaunchRecord } from '../../../core/slots/launch.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import type { Node } from '../world/node.js';
-import type { World } from '../world/world.js';
-import type { Concern } from './concern.js';
-import { ON_DEMAND_MS, standsInForBase } from './replacement-concerns.js';
-import { isPausedNow } from './supply.js';
-import { Violation } from './violation.js';
+import type { Orphan } from '@synkti/core/cloud/fallback-calls';
+import { TAG } from '@synkti/core/cloud/tags';
+import type { LaunchRecord } from '@synkti/core/slots/launch';
+import { MINUTE_MS } from '@synkti/core/units';
+import type { Node } from '../world/node.ts';
+import type { World } from '../world/world.ts';
+import type { Concern } from './concern.ts';
+import { ON_DEMAND_MS, standsInForBase } from './replacement-concerns.ts';
+import { isPausedNow } from './supply.ts';
+import { Violation } from './violation.ts';
 
 /** A run acts on what it has read at its start, and EC2's listing lags. */
 const STALE_MS = 2 * MINUTE_MS;

@@ -1,12 +1,12 @@
 /** The replacements of healthy nodes: an update, a renewal, a return to Spot, and a move to another zone all complete. */
 
-import { TAG } from '../../../core/cloud/tags.js';
-import { isCurrent } from '../../../core/spec/revision.js';
-import type { PoolSpec } from '../../../core/spec/spec.js';
-import { runsOnlyTasks } from '../../../core/spec/spec.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import { type Node, names } from '../world/node.js';
-import type { World } from '../world/world.js';
+import { TAG } from '@synkti/core/cloud/tags';
+import { isCurrent } from '@synkti/core/spec/revision';
+import type { PoolSpec } from '@synkti/core/spec/spec';
+import { runsOnlyTasks } from '@synkti/core/spec/spec';
+import { MINUTE_MS } from '@synkti/core/units';
+import { type Node, names } from '../world/node.ts';
+import type { World } from '../world/world.ts';
 import {
   brokenZones,
   canRollBack,
@@ -18,12 +18,12 @@ import {
   listedNodes,
   troubleIn,
   waitForTasks,
-} from './causes.js';
-import type { Cause, Concern, Situation } from './concern.js';
-import { runs } from './deployments.js';
-import { hasCapacity, isAllBase, isPausedNow, poolsOfSlot, wouldLaunch } from './supply.js';
-import { hasSoundVersion, hasVersion } from './versions.js';
-import { hasPlace, isBeyondShare } from './zone-share.js';
+} from './causes.ts';
+import type { Cause, Concern, Situation } from './concern.ts';
+import { runs } from './deployments.ts';
+import { hasCapacity, isAllBase, isPausedNow, poolsOfSlot, wouldLaunch } from './supply.ts';
+import { hasSoundVersion, hasVersion } from './versions.ts';
+import { hasPlace, isBeyondShare } from './zone-share.ts';
 
 /** The manual lets a node stay On-Demand for this long before the first try. */
 export const ON_DEMAND_MS = 30 * MINUTE_MS;

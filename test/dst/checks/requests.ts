@@ -1,10 +1,10 @@
 /** GPU models and disks: each task gets what it asks for, and no node has more than some task has asked for. */
-import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import type { Node } from '../world/node.js';
-import { modelOf, sizeOf } from '../world/setup.js';
-import { capacityOf } from '../world/worker.js';
-import type { World } from '../world/world.js';
-import { Violation } from './violation.js';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import type { Node } from '../world/node.ts';
+import { modelOf, sizeOf } from '../world/setup.ts';
+import { capacityOf } from '../world/worker.ts';
+import type { World } from '../world/world.ts';
+import { Violation } from './violation.ts';
 
 const usesGpus = ({ work, gpuMemoryMiB }: TaskSpec): boolean => (work.gpus ?? 0) > 0 || gpuMemoryMiB > 0;
 

@@ -1,10 +1,10 @@
 /** A task that has failed waits before it runs again: see the exit codes in docs/task-reference.md. */
-import { parseLease } from '../../../core/tasks/queue/parse.js';
-import { WORKER_TIMINGS } from '../../../core/tasks/worker/timings.js';
-import { SECOND_MS } from '../../../core/units.js';
-import type { StoredObject } from '../world/s3.js';
-import type { World } from '../world/world.js';
-import { Violation } from './violation.js';
+import { parseLease } from '@synkti/core/tasks/queue/parse';
+import { WORKER_TIMINGS } from '@synkti/core/tasks/worker/timings';
+import { SECOND_MS } from '@synkti/core/units';
+import type { StoredObject } from '@synkti/testing/model-s3';
+import type { World } from '../world/world.ts';
+import { Violation } from './violation.ts';
 
 /** Runs for each change of an object in `tasks/`. */
 export function checkRetryPause({ setup }: World, before: StoredObject | null, after: StoredObject | null): void {

@@ -9,24 +9,24 @@
  * - A deployment does not keep waiting while an alarm fires, while its nodes are dead, or after its bake time.
  */
 
-import { NOT_BAKED } from '../../../core/fallback/rollout-wait.js';
-import type { StackResponse } from '../../../core/fallback/stack.js';
-import { NODE_TIMINGS } from '../../../core/node/timings.js';
-import type { ReleaseRecord } from '../../../core/release/record.js';
-import type { Rollout } from '../../../core/release/rollout-format.js';
-import { alarmsOf } from '../../../core/spec/deployment.js';
-import type { Spec } from '../../../core/spec/spec.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import { timeText } from '../story/words.js';
-import type { Firing } from '../world/alarms.js';
-import type { Node } from '../world/node.js';
-import { FLAW_MS, flawIn } from '../world/services.js';
-import type { Deployment } from '../world/stack.js';
-import type { World } from '../world/world.js';
-import { causeIf } from './causes.js';
-import type { Concern } from './concern.js';
-import { DeploymentFacts, runs, versionOf } from './deployments.js';
-import { Violation } from './violation.js';
+import { NOT_BAKED } from '@synkti/core/fallback/rollout-wait';
+import type { StackResponse } from '@synkti/core/fallback/stack';
+import { NODE_TIMINGS } from '@synkti/core/node/timings';
+import type { ReleaseRecord } from '@synkti/core/release/record';
+import type { Rollout } from '@synkti/core/release/rollout-format';
+import { alarmsOf } from '@synkti/core/spec/deployment';
+import type { Spec } from '@synkti/core/spec/spec';
+import { MINUTE_MS } from '@synkti/core/units';
+import { timeText } from '../story/words.ts';
+import type { Firing } from '../world/alarms.ts';
+import type { Node } from '../world/node.ts';
+import { FLAW_MS, flawIn } from '../world/services.ts';
+import type { Deployment } from '../world/stack.ts';
+import type { World } from '../world/world.ts';
+import { causeIf } from './causes.ts';
+import type { Concern } from './concern.ts';
+import { DeploymentFacts, runs, versionOf } from './deployments.ts';
+import { Violation } from './violation.ts';
 
 /** An agent reads the alarms and writes its verdict, and the deployment reads that. */
 const REACTION_MS = MINUTE_MS;

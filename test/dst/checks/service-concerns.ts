@@ -1,16 +1,16 @@
 /** Progress, waste, and silence of slots: each one serves, with the version and in the place that the user has asked for. */
-import { hasWorked } from '../../../core/release/versions.js';
-import { slotRange } from '../../../core/scaling/scaler.js';
-import { isCurrent } from '../../../core/spec/revision.js';
-import type { Machine } from '../world/machine.js';
-import { type Node, names } from '../world/node.js';
-import { IN_FLIGHT_PER_NODE, MEMORY_MIB, targetGroupArn } from '../world/setup.js';
-import type { World } from '../world/world.js';
-import { causeIf, hasImmovableTask, lackingSlots, listedNodes, pause, troubleIn, waitForTasks } from './causes.js';
-import type { Cause, Concern, Situation } from './concern.js';
-import { replacementConcerns } from './replacement-concerns.js';
-import { isPausedNow, poolsOfSlot, wouldLaunch } from './supply.js';
-import { hasSoundVersion } from './versions.js';
+import { hasWorked } from '@synkti/core/release/versions';
+import { slotRange } from '@synkti/core/scaling/scaler';
+import { isCurrent } from '@synkti/core/spec/revision';
+import type { Machine } from '../world/machine.ts';
+import { type Node, names } from '../world/node.ts';
+import { IN_FLIGHT_PER_NODE, MEMORY_MIB, targetGroupArn } from '../world/setup.ts';
+import type { World } from '../world/world.ts';
+import { causeIf, hasImmovableTask, lackingSlots, listedNodes, pause, troubleIn, waitForTasks } from './causes.ts';
+import type { Cause, Concern, Situation } from './concern.ts';
+import { replacementConcerns } from './replacement-concerns.ts';
+import { isPausedNow, poolsOfSlot, wouldLaunch } from './supply.ts';
+import { hasSoundVersion } from './versions.ts';
 
 /**
  * A node may wait for its tasks beside its replacement if a user has asked for that replacement: with `synkti replace`, a deployment, or

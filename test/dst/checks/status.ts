@@ -1,13 +1,13 @@
 /** `synkti status` blames only what has happened, and names each node that has fallen ill. */
 
-import { MINUTE_MS } from '../../../core/units.js';
-import type { Issue } from '../../../tools/client/view/view.js';
-import type { Node } from '../world/node.js';
-import type { World } from '../world/world.js';
-import { causeIf, ILLNESSES, listedNodes } from './causes.js';
-import type { Concern, Situation } from './concern.js';
-import { runs } from './deployments.js';
-import { Violation } from './violation.js';
+import type { Issue } from '@synkti/client/view';
+import { MINUTE_MS } from '@synkti/core/units';
+import type { Node } from '../world/node.ts';
+import type { World } from '../world/world.ts';
+import { causeIf, ILLNESSES, listedNodes } from './causes.ts';
+import type { Concern, Situation } from './concern.ts';
+import { runs } from './deployments.ts';
+import { Violation } from './violation.ts';
 
 export function checkClaims(world: World, issues: readonly Issue[]): void {
   const lie = issues.find((issue) => !isTrue(issue, world, issues));

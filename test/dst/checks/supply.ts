@@ -1,13 +1,13 @@
 /** What a cluster could get from EC2 if it asked in the right way. It follows from the faults, not from Synkti's view. */
 
-import { sizedSpec } from '../../../core/scaling/size.js';
-import { typesOfSlot } from '../../../core/sizes/node-sizes.js';
-import { ofTypes } from '../../../core/slots/pools.js';
-import { isPaused, type PoolSpec, type Spec } from '../../../core/spec/spec.js';
-import { poolKey } from '../../../tools/emulator/ec2/model/state.js';
-import type { Node } from '../world/node.js';
-import { sizeOf } from '../world/setup.js';
-import type { World } from '../world/world.js';
+import { sizedSpec } from '@synkti/core/scaling/size';
+import { typesOfSlot } from '@synkti/core/sizes/node-sizes';
+import { ofTypes } from '@synkti/core/slots/pools';
+import { isPaused, type PoolSpec, type Spec } from '@synkti/core/spec/spec';
+import { poolKey } from '@synkti/emulator/test/internals';
+import type { Node } from '../world/node.ts';
+import { sizeOf } from '../world/setup.ts';
+import type { World } from '../world/world.ts';
 
 export const isPausedNow = (world: World): boolean => isPaused(world.spec.policy, world.context().wallMs);
 

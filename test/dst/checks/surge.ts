@@ -1,10 +1,10 @@
 /** Healthy nodes are replaced no faster than "Replace several nodes at once" in docs/updates.md allows. */
-import { isSameVersion, wantedRevision } from '../../../core/spec/revision.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import { type Node, names } from '../world/node.js';
-import type { World } from '../world/world.js';
-import { hasCapacity } from './supply.js';
-import { Violation } from './violation.js';
+import { isSameVersion, wantedRevision } from '@synkti/core/spec/revision';
+import { MINUTE_MS } from '@synkti/core/units';
+import { type Node, names } from '../world/node.ts';
+import type { World } from '../world/world.ts';
+import { hasCapacity } from './supply.ts';
+import { Violation } from './violation.ts';
 
 /** A launch can follow from a size, a spec, or a view of the other nodes that is this old. */
 const STALE_MS = 3 * MINUTE_MS;

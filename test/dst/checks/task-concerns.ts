@@ -1,29 +1,29 @@
 /** Progress, waste, and silence of tasks: each one starts if it can, and no node stays without work. */
 
-import { findRefusal } from '../../../core/scaling/refused-sizes.js';
-import { slotRange } from '../../../core/scaling/scaler.js';
-import { sizedSpec } from '../../../core/scaling/size.js';
-import { assignDevices, needsGpu } from '../../../core/sizes/gpus.js';
-import { DISTRUST_MS } from '../../../core/spec/obstacles.js';
-import type { PoolSpec } from '../../../core/spec/spec.js';
-import { taskNeed } from '../../../core/tasks/need.js';
-import { BLOCKED, ENDED, LEASES, OPEN } from '../../../core/tasks/queue/keys.js';
-import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import { SAVE_WAIT_MS } from '../../../core/tasks/worker/drain/stop-times.js';
-import type { Issue } from '../../../tools/client/view/view.js';
-import { poolKey } from '../../../tools/emulator/ec2/model/state.js';
-import { takesNoTasks } from '../world/bridge.js';
-import { type Node, names } from '../world/node.js';
-import { behaviorOf } from '../world/program.js';
-import { priceOf, sizeOf } from '../world/setup.js';
-import { hasEnded, type Task } from '../world/tasks.js';
-import { capacityOf } from '../world/worker.js';
-import type { World } from '../world/world.js';
-import { causeIf, lackingSlots, pause, troubleIn } from './causes.js';
-import type { Cause, Concern, Situation } from './concern.js';
-import { acceptsModel } from './requests.js';
-import { askedForWait, standsIn } from './service-concerns.js';
-import { hasCapacity, isAllBase, isPausedNow, wouldLaunch } from './supply.js';
+import type { Issue } from '@synkti/client/view';
+import { findRefusal } from '@synkti/core/scaling/refused-sizes';
+import { slotRange } from '@synkti/core/scaling/scaler';
+import { sizedSpec } from '@synkti/core/scaling/size';
+import { assignDevices, needsGpu } from '@synkti/core/sizes/gpus';
+import { DISTRUST_MS } from '@synkti/core/spec/obstacles';
+import type { PoolSpec } from '@synkti/core/spec/spec';
+import { taskNeed } from '@synkti/core/tasks/need';
+import { BLOCKED, ENDED, LEASES, OPEN } from '@synkti/core/tasks/queue/keys';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import { SAVE_WAIT_MS } from '@synkti/core/tasks/worker/drain/stop-times';
+import { poolKey } from '@synkti/emulator/test/internals';
+import { takesNoTasks } from '../world/bridge.ts';
+import { type Node, names } from '../world/node.ts';
+import { behaviorOf } from '../world/program.ts';
+import { priceOf, sizeOf } from '../world/setup.ts';
+import { hasEnded, type Task } from '../world/tasks.ts';
+import { capacityOf } from '../world/worker.ts';
+import type { World } from '../world/world.ts';
+import { causeIf, lackingSlots, pause, troubleIn } from './causes.ts';
+import type { Cause, Concern, Situation } from './concern.ts';
+import { acceptsModel } from './requests.ts';
+import { askedForWait, standsIn } from './service-concerns.ts';
+import { hasCapacity, isAllBase, isPausedNow, wouldLaunch } from './supply.ts';
 
 const isBusy = ({ machine }: Node): boolean => (machine?.bridge?.worker.state.tasks.size ?? 0) > 0;
 /** A lease that has expired still names its node, which may run other tasks by now. */

@@ -7,18 +7,18 @@
  * - A lost node gets the newest good version.
  * - A scale-in keeps good nodes before rejected ones, and no sick node holds up their replacement.
  */
-import { TAG } from '../../../core/cloud/tags.js';
-import { isProofOf, type ProvenVersion, type ReleaseRecord } from '../../../core/release/record.js';
-import { digestOf, isCurrent, isSameVersion, withoutImage } from '../../../core/spec/revision.js';
-import type { Spec } from '../../../core/spec/spec.js';
-import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
-import { timeText } from '../story/words.js';
-import type { Node } from '../world/node.js';
-import type { World } from '../world/world.js';
-import { canRollBack } from './causes.js';
-import type { Concern } from './concern.js';
-import { isPausedNow, wouldLaunch } from './supply.js';
-import { Violation } from './violation.js';
+import { TAG } from '@synkti/core/cloud/tags';
+import { isProofOf, type ProvenVersion, type ReleaseRecord } from '@synkti/core/release/record';
+import { digestOf, isCurrent, isSameVersion, withoutImage } from '@synkti/core/spec/revision';
+import type { Spec } from '@synkti/core/spec/spec';
+import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { timeText } from '../story/words.ts';
+import type { Node } from '../world/node.ts';
+import type { World } from '../world/world.ts';
+import { canRollBack } from './causes.ts';
+import type { Concern } from './concern.ts';
+import { isPausedNow, wouldLaunch } from './supply.ts';
+import { Violation } from './violation.ts';
 
 /** A version is `unsure` if the agents may have missed its rollback, or need not remember it. */
 type State = 'baking' | 'good' | 'failed' | 'rolled-back' | 'unsure';

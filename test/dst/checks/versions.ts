@@ -1,13 +1,13 @@
 /** Compares the verdicts in the release record with the truth, so that other checks can rely on them. */
 
-import { TAG } from '../../../core/cloud/tags.js';
-import { isProofOf } from '../../../core/release/record.js';
-import { workloadsDigest } from '../../../core/spec/revision.js';
-import type { Spec } from '../../../core/spec/spec.js';
-import type { Node } from '../world/node.js';
-import { flawIn } from '../world/services.js';
-import type { World } from '../world/world.js';
-import { Violation } from './violation.js';
+import { TAG } from '@synkti/core/cloud/tags';
+import { isProofOf } from '@synkti/core/release/record';
+import { workloadsDigest } from '@synkti/core/spec/revision';
+import type { Spec } from '@synkti/core/spec/spec';
+import type { Node } from '../world/node.ts';
+import { flawIn } from '../world/services.ts';
+import type { World } from '../world/world.ts';
+import { Violation } from './violation.ts';
 
 /** A node that has not booted has only its template. */
 export const hasVersion = ({ record, machine }: Node, spec: Spec): boolean =>

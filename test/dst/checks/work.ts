@@ -1,10 +1,10 @@
 /** Compares what becomes of a task's work with the time for which its programs have really run. */
-import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
-import type { Node } from '../world/node.js';
-import { behaviorOf } from '../world/program.js';
-import type { Task } from '../world/tasks.js';
-import type { World } from '../world/world.js';
-import { Violation } from './violation.js';
+import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import type { Node } from '../world/node.ts';
+import { behaviorOf } from '../world/program.ts';
+import type { Task } from '../world/tasks.ts';
+import type { World } from '../world/world.ts';
+import { Violation } from './violation.ts';
 
 /** The samples are a second apart, and S3's clock has whole seconds. */
 const TOLERANCE_MS = 5 * SECOND_MS;

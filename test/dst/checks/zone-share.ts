@@ -1,15 +1,15 @@
 /** No zone holds more Spot nodes than `capacity.maxZoneSpotPercent` or its default allows: see docs/design/zones.md. */
-import { TAG } from '../../../core/cloud/tags.js';
-import type { PoolSpec } from '../../../core/spec/spec.js';
-import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
-import { type Node, names } from '../world/node.js';
-import type { Setup } from '../world/setup.js';
-import type { World } from '../world/world.js';
-import { hasImmovableTask, listedNodes } from './causes.js';
-import type { Concern } from './concern.js';
-import { runs } from './deployments.js';
-import { hasCapacity, poolsOfSlot } from './supply.js';
-import { Violation } from './violation.js';
+import { TAG } from '@synkti/core/cloud/tags';
+import type { PoolSpec } from '@synkti/core/spec/spec';
+import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { type Node, names } from '../world/node.ts';
+import type { Setup } from '../world/setup.ts';
+import type { World } from '../world/world.ts';
+import { hasImmovableTask, listedNodes } from './causes.ts';
+import type { Concern } from './concern.ts';
+import { runs } from './deployments.ts';
+import { hasCapacity, poolsOfSlot } from './supply.ts';
+import { Violation } from './violation.ts';
 
 /** A launch can follow from a size, a spec, or a refusal that is this old. */
 const STALE_MS = 3 * MINUTE_MS;

@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { SABOTAGES } from './catalog.js';
+import { SABOTAGES } from './catalog.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 

@@ -3,12 +3,12 @@
  * run.ts. If a change of the source outdates an entry, write the same mistake for the new code.
  */
 
-import { LIMIT_SABOTAGES } from './limits.js';
-import { ON_DEMAND_SABOTAGES } from './on-demand.js';
-import { OUTAGE_SABOTAGES } from './outages.js';
-import { RELEASE_SABOTAGES } from './releases.js';
-import type { Sabotage } from './sabotage.js';
-import { ZONE_SHARE_SABOTAGES } from './zone-share.js';
+import { LIMIT_SABOTAGES } from './limits.ts';
+import { ON_DEMAND_SABOTAGES } from './on-demand.ts';
+import { OUTAGE_SABOTAGES } from './outages.ts';
+import { RELEASE_SABOTAGES } from './releases.ts';
+import type { Sabotage } from './sabotage.ts';
+import { ZONE_SHARE_SABOTAGES } from './zone-share.ts';
 
 export const SABOTAGES: readonly Sabotage[] = [
   ...RELEASE_SABOTAGES,
@@ -201,7 +201,7 @@ export const SABOTAGES: readonly Sabotage[] = [
   {
     name: 'the status hides why a slot is empty',
     breaks: 'troubleshooting.md: the status names the cause of an empty slot',
-    file: 'tools/client/view/issues.ts',
+    file: 'packages/client/src/view/issues.ts',
     from: 'const why = isStuck',
     to: 'const why = false',
     hint: /(shortage|quota)(?!.*for=)/,
@@ -209,7 +209,7 @@ export const SABOTAGES: readonly Sabotage[] = [
   {
     name: 'the status blames a quota for each task that waits',
     breaks: 'task-reference.md: the status says why a task waits',
-    file: 'tools/client/status/waiting-tasks.ts',
+    file: 'packages/jobs/src/status/waiting-tasks.ts',
     from: 'reason: reason.kind }',
     to: "reason: 'quota' }",
     hint: /types=mixed/,

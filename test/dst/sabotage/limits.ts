@@ -1,5 +1,5 @@
 /** Sabotages of what keeps the bill of a failing cluster low, without harming one that works. */
-import type { Sabotage } from './sabotage.js';
+import type { Sabotage } from './sabotage.ts';
 
 export const LIMIT_SABOTAGES: readonly Sabotage[] = [
   {

@@ -1,5 +1,5 @@
 /** The sabotages of On-Demand nodes for tasks: see catalog.ts. */
-import type { Sabotage } from './sabotage.js';
+import type { Sabotage } from './sabotage.ts';
 
 export const ON_DEMAND_SABOTAGES: readonly Sabotage[] = [
   {

@@ -1,5 +1,5 @@
 /** The sabotages of what tasks do during an outage of S3: see catalog.ts. */
-import type { Sabotage } from './sabotage.js';
+import type { Sabotage } from './sabotage.ts';
 
 export const OUTAGE_SABOTAGES: readonly Sabotage[] = [
   {

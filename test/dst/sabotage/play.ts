@@ -1,6 +1,6 @@
 /** Plays seeds with one sabotage until a check fails, and prints that seed and its problem as JSON. run.ts starts this. */
 import { register } from 'node:module';
-import { SABOTAGES } from './catalog.js';
+import { SABOTAGES } from './catalog.ts';
 
 const [name, seeds] = process.argv.slice(2);
 const sabotage = SABOTAGES.find((one) => one.name === name);
@@ -9,8 +9,8 @@ const url = new URL(`../../../${sabotage.file}`, import.meta.url).href;
 register('./loader.mjs', import.meta.url, { data: { ...sabotage, url } });
 
 // The product must load after the hook. Its own invariants stay as lenient as on a node, so only the checks can fail.
-const { Violation } = await import('../checks/violation.js');
-const { failureOfSeed, storiesOf } = await import('../story/pairs.js');
+const { Violation } = await import('../checks/violation.ts');
+const { failureOfSeed, storiesOf } = await import('../story/pairs.ts');
 
 const all = Array.from({ length: Number(seeds) }, (_, index) => index + 1);
 const likely = all.filter((seed) => storiesOf(seed).some(({ lines }) => sabotage.hint?.test(lines.join('\n'))));

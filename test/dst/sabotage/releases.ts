@@ -1,5 +1,5 @@
 /** The part of catalog.ts that concerns trials, rollouts, alarms, and rollbacks. */
-import type { Sabotage } from './sabotage.js';
+import type { Sabotage } from './sabotage.ts';
 
 export const RELEASE_SABOTAGES: readonly Sabotage[] = [
   {

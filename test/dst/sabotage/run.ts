@@ -3,10 +3,10 @@ import { execFile } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { messageOf } from '../../../core/text/error-message.js';
-import { failureOfSeed } from '../story/pairs.js';
-import { SABOTAGES } from './catalog.js';
-import type { Sabotage } from './sabotage.js';
+import { messageOf } from '@synkti/core/text/error-message';
+import { failureOfSeed } from '../story/pairs.ts';
+import { SABOTAGES } from './catalog.ts';
+import type { Sabotage } from './sabotage.ts';
 
 const SEEDS = 300;
 

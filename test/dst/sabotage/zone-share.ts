@@ -1,5 +1,5 @@
 /** The sabotages of `capacity.maxZoneSpotPercent` and its default: see catalog.ts. */
-import type { Sabotage } from './sabotage.js';
+import type { Sabotage } from './sabotage.ts';
 
 const hint = /zone-share=(25|34|50)[\s\S]*shortage spot zone/;
 

@@ -1,5 +1,5 @@
 /** Finds the pairs of features, and of a feature and a fault, that no story of some seeds has together. */
-import { storiesOf } from './pairs.js';
+import { storiesOf } from './pairs.ts';
 
 const FEATURES = {
   'a service': /^(?![\s\S]*\b(tasks=\d|scale=tasks))|cluster.* web\b/,

@@ -1,10 +1,10 @@
-import { shuffled } from '../../../core/rng.js';
-import type { Rng } from '../../../core/time.js';
-import type { Node } from '../world/node.js';
-import { flawIn } from '../world/services.js';
-import { REGION, sizeOf } from '../world/setup.js';
-import type { World } from '../world/world.js';
-import type { Words } from './words.js';
+import { shuffled } from '@synkti/core/rng';
+import type { Rng } from '@synkti/core/time';
+import type { Node } from '../world/node.ts';
+import { flawIn } from '../world/services.ts';
+import { REGION, sizeOf } from '../world/setup.ts';
+import type { World } from '../world/world.ts';
+import type { Words } from './words.ts';
 
 export interface Call {
   readonly world: World;

@@ -1,5 +1,5 @@
-import { chance, randomInt, seededRng } from '../../../core/rng.js';
-import type { Rng } from '../../../core/time.js';
+import { chance, randomInt, seededRng } from '@synkti/core/rng';
+import type { Rng } from '@synkti/core/time';
 
 /** Joins the words of a line that are switched on. */
 export const words = (...parts: readonly (string | false)[]): string => parts.filter(Boolean).join(' ');

@@ -1,12 +1,12 @@
 /** What a story can expect. Words after the name select nodes as in command.ts, or tasks with `id=`. */
-import { slotLabel } from '../../../core/cloud/slot-generation.js';
-import { isLate } from '../checks/on-demand.js';
-import { hasVersion } from '../checks/versions.js';
-import { readStatus } from '../world/client.js';
-import { gapsOf, type Task, waitOf } from '../world/tasks.js';
-import type { World } from '../world/world.js';
-import { matching } from './command.js';
-import type { Words } from './words.js';
+import { slotLabel } from '@synkti/core/cloud/slot-generation';
+import { isLate } from '../checks/on-demand.ts';
+import { hasVersion } from '../checks/versions.ts';
+import { readStatus } from '../world/client.ts';
+import { gapsOf, type Task, waitOf } from '../world/tasks.ts';
+import type { World } from '../world/world.ts';
+import { matching } from './command.ts';
+import type { Words } from './words.ts';
 
 type Fact = (world: World, words: Words) => number | string | Promise<string>;
 

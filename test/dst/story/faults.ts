@@ -1,15 +1,21 @@
 /** The faults of a story. Those with `for=` end after that time, and last forever without it. */
-import { TAG } from '../../../core/cloud/tags.js';
-import { launchRequest } from '../../../core/slots/launch.js';
-import { DAY_MS, MINUTE_MS } from '../../../core/units.js';
-import { fail, interrupt, recommendRebalance, scheduleMaintenance } from '../../../tools/emulator/ec2/model/life.js';
-import { setCapacity } from '../../../tools/emulator/ec2/model/pools.js';
-import { NEW_ACCOUNT, setQuota } from '../../../tools/emulator/ec2/model/quotas.js';
-import type { Machine } from '../world/machine.js';
-import { CLEAR_WEATHER } from '../world/network.js';
-import type { Defect } from '../world/services.js';
-import type { World } from '../world/world.js';
-import { blind, type Call, type Commands, endLater, targets, zoneIn } from './command.js';
+import { TAG } from '@synkti/core/cloud/tags';
+import { launchRequest } from '@synkti/core/slots/launch';
+import { DAY_MS, MINUTE_MS } from '@synkti/core/units';
+import {
+  fail,
+  interrupt,
+  NEW_ACCOUNT,
+  recommendRebalance,
+  scheduleMaintenance,
+  setCapacity,
+  setQuota,
+} from '@synkti/emulator/test/internals';
+import type { Machine } from '../world/machine.ts';
+import { CLEAR_WEATHER } from '../world/network.ts';
+import type { Defect } from '../world/services.ts';
+import type { World } from '../world/world.ts';
+import { blind, type Call, type Commands, endLater, targets, zoneIn } from './command.ts';
 
 const machinesOf = (call: Call): Machine[] =>
   targets(call).flatMap(({ machine }) => (machine?.isRunning ? machine : []));

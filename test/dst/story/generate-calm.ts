@@ -2,10 +2,10 @@
  * Stories in which one change meets a calm cluster. In a storm, other faults mostly excuse or undo what such a change does,
  * so that hundreds of seeds can pass without a test of its promise. The changes take turns, and their numbers are random.
  */
-import { MINUTE_MS } from '../../../core/units.js';
-import { Dice } from './dice.js';
-import type { Story } from './play.js';
-import { timeText } from './words.js';
+import { MINUTE_MS } from '@synkti/core/units';
+import { Dice } from './dice.ts';
+import type { Story } from './play.ts';
+import { timeText } from './words.ts';
 
 /** One seed in this many is calm. */
 const PERIOD = 12;

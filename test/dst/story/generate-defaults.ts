@@ -1,6 +1,6 @@
 /** The defaults of a service make each deployment ten minutes longer, so only some seeds keep them. */
-import { Dice, words } from './dice.js';
-import { NEXT, type Story } from './play.js';
+import { Dice, words } from './dice.ts';
+import { NEXT, type Story } from './play.ts';
 
 /** Those seeds can end with a deployment into a full quota. */
 export function withDefaults(seed: number, { title, lines }: Story): Story {

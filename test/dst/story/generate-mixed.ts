@@ -2,9 +2,9 @@
  * Stories in which many features meet. A storm favors a few features, so that its faults do not hide each other. Here, each
  * feature and each event comes independently of the others. combinations.ts lists the pairs that no seed has.
  */
-import { Dice, words } from './dice.js';
-import type { Story } from './play.js';
-import { timeText } from './words.js';
+import { Dice, words } from './dice.ts';
+import type { Story } from './play.ts';
+import { timeText } from './words.ts';
 
 /** Beside replicas, tasks need a share of the memory of their own. */
 const TASK_MEMORY = 'task-memory=512';

@@ -1,9 +1,9 @@
 /** Stories with few features and with faults that pass. They must end much sooner than the general bounds demand. */
-import { UNVERIFIED_BEHAVIOR } from '../../../aws/behavior.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import { Dice, words } from './dice.js';
-import type { Story } from './play.js';
-import { timeIn, timeText } from './words.js';
+import { UNVERIFIED_BEHAVIOR } from '@synkti/aws/behavior';
+import { MINUTE_MS } from '@synkti/core/units';
+import { Dice, words } from './dice.ts';
+import type { Story } from './play.ts';
+import { timeIn, timeText } from './words.ts';
 
 /** Returns null for most seeds. */
 export function narrowStory(seed: number): Story | null {

@@ -1,8 +1,8 @@
 /** Gives tasks deadlines and the flags for On-Demand. It has its own dice, so all other seeds stay as they are. */
-import { MINUTE_MS } from '../../../core/units.js';
-import { Dice, words } from './dice.js';
-import type { Shape } from './generate.js';
-import { timeIn, timeText } from './words.js';
+import { MINUTE_MS } from '@synkti/core/units';
+import { Dice, words } from './dice.ts';
+import type { Shape } from './generate.ts';
+import { timeIn, timeText } from './words.ts';
 
 /** Adds the options to some submissions of a storm, if its cluster accepts them. */
 export function withOnDemand(seed: number, { hasTasks, scale }: Shape, lines: string[]): string[] {

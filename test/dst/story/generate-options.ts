@@ -1,6 +1,6 @@
 /** The options of the spec that most clusters leave alone. ../options.test.ts fails if no seed sets one that a decision reads. */
-import { Dice, words } from './dice.js';
-import type { Shape } from './generate.js';
+import { Dice, words } from './dice.ts';
+import type { Shape } from './generate.ts';
 
 export function optionsLine(seed: number, shape: Shape): string {
   const { scale, hasTasks, hasWeb, hasSchedule, hasReplicas, hasCriu } = shape;

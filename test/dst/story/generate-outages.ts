@@ -1,8 +1,8 @@
 /** Outages of S3 that meet running tasks. They follow the other lines of a seed, and have their own dice. */
-import { MINUTE_MS } from '../../../core/units.js';
-import { Dice, words } from './dice.js';
-import type { Shape } from './generate.js';
-import { timeText } from './words.js';
+import { MINUTE_MS } from '@synkti/core/units';
+import { Dice, words } from './dice.ts';
+import type { Shape } from './generate.ts';
+import { timeText } from './words.ts';
 
 export function outageLines(seed: number, { hasTasks, stormMs }: Shape): string[] {
   const dice = new Dice(seed, 'outages of S3');

@@ -3,19 +3,19 @@
  * which meets what the earlier ones have left behind. The episodes are dealt like cards, so that all come equally often.
  */
 
-import { seededRng, shuffled } from '../../../core/rng.js';
-import { INCIDENTS } from './episodes/incidents.js';
-import { HANGS, LAUNCHES } from './episodes/launches.js';
-import { FAILING_SERVICE, FAILING_WORKERS, FULL_CLUSTER } from './episodes/limits.js';
-import { BATCHES, ONE_NODE, TRIALS, WATCHED } from './episodes/releases.js';
-import { BUSY_NODES, FULL_NODES, ILLNESSES, REPLICAS } from './episodes/repairs.js';
-import { GPUS, IDLE_NODES, OLD_NODES, ONE_POOL, WATCHED_REPLICAS } from './episodes/scarcity.js';
-import { LIMITS, LOAD, SERVICE_WITH_TASKS, SIZES } from './episodes/sizes.js';
-import { CLOSED_SLOTS, FAILED_STARTS, SLOW_STARTS, STARTING_REPLICAS } from './episodes/starts.js';
-import { ALIKE_NODES, UPKEEP } from './episodes/upkeep.js';
-import { narrowStory } from './generate-narrow.js';
-import { isSetupLine, NEXT, type Story } from './play.js';
-import { type Activity, Writer } from './writer.js';
+import { seededRng, shuffled } from '@synkti/core/rng';
+import { INCIDENTS } from './episodes/incidents.ts';
+import { HANGS, LAUNCHES } from './episodes/launches.ts';
+import { FAILING_SERVICE, FAILING_WORKERS, FULL_CLUSTER } from './episodes/limits.ts';
+import { BATCHES, ONE_NODE, TRIALS, WATCHED } from './episodes/releases.ts';
+import { BUSY_NODES, FULL_NODES, ILLNESSES, REPLICAS } from './episodes/repairs.ts';
+import { GPUS, IDLE_NODES, OLD_NODES, ONE_POOL, WATCHED_REPLICAS } from './episodes/scarcity.ts';
+import { LIMITS, LOAD, SERVICE_WITH_TASKS, SIZES } from './episodes/sizes.ts';
+import { CLOSED_SLOTS, FAILED_STARTS, SLOW_STARTS, STARTING_REPLICAS } from './episodes/starts.ts';
+import { ALIKE_NODES, UPKEEP } from './episodes/upkeep.ts';
+import { narrowStory } from './generate-narrow.ts';
+import { isSetupLine, NEXT, type Story } from './play.ts';
+import { type Activity, Writer } from './writer.ts';
 
 /** One round of stories plays each episode once. */
 const roundOf = (activities: readonly Activity[]) =>

@@ -1,6 +1,6 @@
 /** Lets the nodes of some seeds take time to prepare their tasks. It has its own dice, so all other seeds stay as they are. */
-import { Dice } from './dice.js';
-import type { Story } from './play.js';
+import { Dice } from './dice.ts';
+import type { Story } from './play.ts';
 
 export function withPreparations(seed: number, story: Story): Story {
   const dice = new Dice(seed, 'preparations');

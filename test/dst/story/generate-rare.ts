@@ -1,11 +1,11 @@
 /** Faults and shapes that only a few seeds get. They have their own dice, so a new one leaves all other seeds as they are. */
-import { MINUTE_MS } from '../../../core/units.js';
-import { Dice, words } from './dice.js';
-import type { Shape } from './generate.js';
-import { outageLines } from './generate-outages.js';
-import { rolloutLines } from './generate-rollouts.js';
-import { surgeLines } from './generate-surge.js';
-import { timeText } from './words.js';
+import { MINUTE_MS } from '@synkti/core/units';
+import { Dice, words } from './dice.ts';
+import type { Shape } from './generate.ts';
+import { outageLines } from './generate-outages.ts';
+import { rolloutLines } from './generate-rollouts.ts';
+import { surgeLines } from './generate-surge.ts';
+import { timeText } from './words.ts';
 
 /** Returns whole lines. The words of a `cluster` line replace those of the seed's first one. */
 export function rareLines(seed: number, shape: Shape): string[] {

@@ -1,7 +1,7 @@
 /** Gives the tasks of some seeds GPU models and disks. It has its own dice, so all other seeds stay as they are. */
-import { Dice, words } from './dice.js';
-import type { Shape } from './generate.js';
-import { timeText } from './words.js';
+import { Dice, words } from './dice.ts';
+import type { Shape } from './generate.ts';
+import { timeText } from './words.ts';
 
 const GPUS = ['1', 'L4:1', 'L4:1', 'a10g:1', 'T4:1', 'A10G,L4,L40S:1', 'T4,L4:1'] as const;
 

@@ -1,8 +1,8 @@
 /** Bake times and alarms, beside whatever else a seed has. They have their own dice, like the lines of generate-rare.ts. */
-import { MINUTE_MS } from '../../../core/units.js';
-import { Dice, words } from './dice.js';
-import type { Shape } from './generate.js';
-import { timeText } from './words.js';
+import { MINUTE_MS } from '@synkti/core/units';
+import { Dice, words } from './dice.ts';
+import type { Shape } from './generate.ts';
+import { timeText } from './words.ts';
 
 export function rolloutLines(seed: number, { hasWeb, hasTasks, stormMs }: Shape): string[] {
   const dice = new Dice(seed, 'rollouts');

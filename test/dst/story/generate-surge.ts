@@ -1,8 +1,8 @@
 /** Sets `maxSurgePercent` beside all other features. Some of these seeds also get a change that replaces nodes in batches. */
-import { MINUTE_MS } from '../../../core/units.js';
-import { Dice } from './dice.js';
-import type { Shape } from './generate.js';
-import { timeText } from './words.js';
+import { MINUTE_MS } from '@synkti/core/units';
+import { Dice } from './dice.ts';
+import type { Shape } from './generate.ts';
+import { timeText } from './words.ts';
 
 const CALM_MS = 4 * MINUTE_MS;
 

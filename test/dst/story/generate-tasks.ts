@@ -1,6 +1,6 @@
 /** Writes the submissions of a seed. Like the faults, the options of its tasks are a random subset of all. */
-import { Dice, words } from './dice.js';
-import type { Shape } from './generate.js';
+import { Dice, words } from './dice.ts';
+import type { Shape } from './generate.ts';
 
 export function taskLines(dice: Dice, { types, hasCriu, stormMs }: Shape): [atMs: number, line: string][] {
   const on = (probability: number): ((share: number) => boolean) => {

@@ -2,9 +2,9 @@
  * Some seeds play one more story, in which something arrives while a node or a task waits: for a probation, a long task, the
  * package index, the reconciler, or its turn. Faults at random times hardly ever meet these waits.
  */
-import { Dice, words } from './dice.js';
-import type { Story } from './play.js';
-import { timeText } from './words.js';
+import { Dice, words } from './dice.ts';
+import type { Story } from './play.ts';
+import { timeText } from './words.ts';
 
 const SHARE = 0.15;
 

@@ -2,8 +2,8 @@
  * Stories in which a fault lasts for 48 hours, and nobody looks. The cluster must keep to its limits meanwhile, and
  * recover afterwards. Each seed deals one fault in turn, and draws the cluster, a second fault, and the Spot interruptions.
  */
-import { Dice, words } from './dice.js';
-import type { Story } from './play.js';
+import { Dice, words } from './dice.ts';
+import type { Story } from './play.ts';
 
 const WEEKEND = 'for=48h';
 

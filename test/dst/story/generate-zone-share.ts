@@ -1,7 +1,7 @@
 /** Some seeds with a service play their story once more, with a limit on the Spot nodes of each zone. */
-import { Dice } from './dice.js';
-import { isSetupLine, NEXT, type Story } from './play.js';
-import { timeText } from './words.js';
+import { Dice } from './dice.ts';
+import { isSetupLine, NEXT, type Story } from './play.ts';
+import { timeText } from './words.ts';
 
 /** @param probability the share of the suitable stories that get the option */
 export function zoneShareStories(seed: number, story: Story, probability = 0.25): Story[] {

@@ -2,22 +2,22 @@
  * Writes the story of a seed. Each seed switches on a random subset of all features and faults, and uses only those.
  * With everything on at once, faults would hide each other: see Groce et al., "Swarm Testing" (ISSTA 2012).
  */
-import { UNVERIFIED_BEHAVIOR } from '../../../aws/behavior.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import { Dice, words } from './dice.js';
-import { calmStory } from './generate-calm.js';
-import { withDefaults } from './generate-defaults.js';
-import { mixedStory } from './generate-mixed.js';
-import { narrowStory } from './generate-narrow.js';
-import { withOnDemand } from './generate-on-demand.js';
-import { optionsLine } from './generate-options.js';
-import { phaseStory } from './generate-phases.js';
-import { withPreparations } from './generate-preparations.js';
-import { rareLines } from './generate-rare.js';
-import { withRequests } from './generate-requests.js';
-import { taskLines } from './generate-tasks.js';
-import { isSetupLine, type Story } from './play.js';
-import { timeIn, timeText } from './words.js';
+import { UNVERIFIED_BEHAVIOR } from '@synkti/aws/behavior';
+import { MINUTE_MS } from '@synkti/core/units';
+import { Dice, words } from './dice.ts';
+import { calmStory } from './generate-calm.ts';
+import { withDefaults } from './generate-defaults.ts';
+import { mixedStory } from './generate-mixed.ts';
+import { narrowStory } from './generate-narrow.ts';
+import { withOnDemand } from './generate-on-demand.ts';
+import { optionsLine } from './generate-options.ts';
+import { phaseStory } from './generate-phases.ts';
+import { withPreparations } from './generate-preparations.ts';
+import { rareLines } from './generate-rare.ts';
+import { withRequests } from './generate-requests.ts';
+import { taskLines } from './generate-tasks.ts';
+import { isSetupLine, type Story } from './play.ts';
+import { timeIn, timeText } from './words.ts';
 
 /** What the first lines have decided. */
 export interface Shape {

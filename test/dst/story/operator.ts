@@ -1,22 +1,22 @@
 /** What the users of a cluster do in a story: deployments, the commands of `synkti`, requests, and tasks. */
-import { runScript } from '../../../aws/fallback/run.js';
-import { readCluster } from '../../../core/fallback/cluster-snapshot.js';
-import { fillSlots } from '../../../core/fallback/fill.js';
-import { EMPTY_RECORD, RELEASE_KEY, releaseText } from '../../../core/release/record.js';
-import { pick } from '../../../core/rng.js';
-import { nextSlotLaunch } from '../../../core/slots/nodes.js';
-import { commandNote } from '../../../core/spec/commands.js';
-import { sizeNote } from '../../../core/spec/size-override.js';
-import { specParameterName } from '../../../core/spec/spec.js';
-import { after, type WallMs } from '../../../core/time.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import { folderOf } from '../world/inputs.js';
-import { type Behavior, commandOf } from '../world/program.js';
-import { FLAWS, flawIn } from '../world/services.js';
-import { CLUSTER, deploymentIn, poolsOf, typesIn, zonesIn } from '../world/setup.js';
-import type { SpecChange, World } from '../world/world.js';
-import { type Commands, endLater, targets, zoneIn } from './command.js';
-import { Words } from './words.js';
+import { runScript } from '@synkti/aws/fallback/run';
+import { readCluster } from '@synkti/core/fallback/cluster-snapshot';
+import { fillSlots } from '@synkti/core/fallback/fill';
+import { EMPTY_RECORD, RELEASE_KEY, releaseText } from '@synkti/core/release/record';
+import { pick } from '@synkti/core/rng';
+import { nextSlotLaunch } from '@synkti/core/slots/nodes';
+import { commandNote } from '@synkti/core/spec/commands';
+import { sizeNote } from '@synkti/core/spec/size-override';
+import { specParameterName } from '@synkti/core/spec/spec';
+import { after, type WallMs } from '@synkti/core/time';
+import { MINUTE_MS } from '@synkti/core/units';
+import { folderOf } from '../world/inputs.ts';
+import { type Behavior, commandOf } from '../world/program.ts';
+import { FLAWS, flawIn } from '../world/services.ts';
+import { CLUSTER, deploymentIn, poolsOf, typesIn, zonesIn } from '../world/setup.ts';
+import type { SpecChange, World } from '../world/world.ts';
+import { type Commands, endLater, targets, zoneIn } from './command.ts';
+import { Words } from './words.ts';
 
 const distinct = <T>(values: readonly T[]): T[] => [...new Set(values)];
 

@@ -2,17 +2,17 @@
  * Plays stories in pairs. The second story is the first one with one addition, and checks/pairs.ts compares how they end.
  * This finds the faults that break no rule at any one moment, such as a rollback that gives up with a true excuse.
  */
-import { boundsOf } from '../checks/bounds.js';
-import { type Addition, compareOutcomes } from '../checks/pairs.js';
-import { Violation } from '../checks/violation.js';
-import type { World } from '../world/world.js';
-import { Dice, words } from './dice.js';
-import { generate } from './generate.js';
-import { mixedStory } from './generate-mixed.js';
-import { waitStories } from './generate-waits.js';
-import { zoneShareStories } from './generate-zone-share.js';
-import { isSetupLine, NEXT, type PlayOptions, play, type Story, StoryFailure } from './play.js';
-import { timeIn, timeText } from './words.js';
+import { boundsOf } from '../checks/bounds.ts';
+import { type Addition, compareOutcomes } from '../checks/pairs.ts';
+import { Violation } from '../checks/violation.ts';
+import type { World } from '../world/world.ts';
+import { Dice, words } from './dice.ts';
+import { generate } from './generate.ts';
+import { mixedStory } from './generate-mixed.ts';
+import { waitStories } from './generate-waits.ts';
+import { zoneShareStories } from './generate-zone-share.ts';
+import { isSetupLine, NEXT, type PlayOptions, play, type Story, StoryFailure } from './play.ts';
+import { timeIn, timeText } from './words.ts';
 
 export interface Pair {
   readonly first: Story;

@@ -1,21 +1,21 @@
 /** Reads and plays stories. ../README.md explains their lines. */
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { seededRng } from '../../../core/rng.js';
-import type { Spec } from '../../../core/spec/spec.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import { SECOND_MS } from '../../../core/units.js';
-import { Violation } from '../checks/violation.js';
-import type { NodeRights } from '../permissions.js';
-import { MOMENTS } from '../world/moments.js';
-import type { Node } from '../world/node.js';
-import { readSetup, TWO_TYPES, typesIn } from '../world/setup.js';
-import { World, type WorldOptions } from '../world/world.js';
-import type { Call } from './command.js';
-import { FACTS } from './facts.js';
-import { DEFECTS, LOSSES } from './faults.js';
-import { OPERATOR } from './operator.js';
-import { timeIn, timeText, Words } from './words.js';
+import { seededRng } from '@synkti/core/rng';
+import type { Spec } from '@synkti/core/spec/spec';
+import { messageOf } from '@synkti/core/text/error-message';
+import { SECOND_MS } from '@synkti/core/units';
+import { Violation } from '../checks/violation.ts';
+import type { NodeRights } from '../permissions.ts';
+import { MOMENTS } from '../world/moments.ts';
+import type { Node } from '../world/node.ts';
+import { readSetup, TWO_TYPES, typesIn } from '../world/setup.ts';
+import { World, type WorldOptions } from '../world/world.ts';
+import type { Call } from './command.ts';
+import { FACTS } from './facts.ts';
+import { DEFECTS, LOSSES } from './faults.ts';
+import { OPERATOR } from './operator.ts';
+import { timeIn, timeText, Words } from './words.ts';
 
 export interface Story {
   readonly title: string;

@@ -1,5 +1,5 @@
 /** Makes a failing story short enough to read. */
-import { isSetupLine, play, type Story, StoryFailure } from './play.js';
+import { isSetupLine, play, type Story, StoryFailure } from './play.ts';
 
 /** Returns null if the story passes, or if it is not valid. */
 export const failureOf = (story: Story): Promise<StoryFailure | null> =>

@@ -1,5 +1,5 @@
 /** Reads the words of a line of a story, such as `zone=a for=2m silent`. */
-import { HOUR_MS, MINUTE_MS, SECOND_MS } from '../../../core/units.js';
+import { HOUR_MS, MINUTE_MS, SECOND_MS } from '@synkti/core/units';
 
 const UNITS: Readonly<Record<string, number>> = { h: HOUR_MS, m: MINUTE_MS, s: SECOND_MS, ms: 1 };
 

@@ -1,7 +1,7 @@
-import { MINUTE_MS } from '../../../core/units.js';
-import type { Moment } from '../world/moments.js';
-import { Dice } from './dice.js';
-import { timeText } from './words.js';
+import { MINUTE_MS } from '@synkti/core/units';
+import type { Moment } from '../world/moments.ts';
+import { Dice } from './dice.ts';
+import { timeText } from './words.ts';
 
 /** Dice that write the times of one part of a story. */
 export class Writer extends Dice {

@@ -1,8 +1,8 @@
 /** What the host sees of a modeled program's activity: see core/tasks/worker/running/activity.ts. */
-import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import type { ActivitySample } from '../../../core/tasks/worker/running/activity.js';
-import { Violation } from '../checks/violation.js';
-import { behaviorOf } from './program.js';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import type { ActivitySample } from '@synkti/core/tasks/worker/running/activity';
+import { Violation } from '../checks/violation.ts';
+import { behaviorOf } from './program.ts';
 
 /** A program without these fields is always busy. The times count from the start of each execution. */
 export interface Idling {

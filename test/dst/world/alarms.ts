@@ -2,12 +2,12 @@
  * The CloudWatch alarms of a cluster's deployments. Once a minute, the alarm `errors` follows the nodes that answer with
  * errors. The others fire when a story says so.
  */
-import type { AlarmView } from '../../../core/cloud/calls.js';
-import { alarmsOf } from '../../../core/spec/deployment.js';
-import { wallMs } from '../../../core/time.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import { flawIn } from './services.js';
-import type { World } from './world.js';
+import type { AlarmView } from '@synkti/core/cloud/calls';
+import { alarmsOf } from '@synkti/core/spec/deployment';
+import { wallMs } from '@synkti/core/time';
+import { MINUTE_MS } from '@synkti/core/units';
+import { flawIn } from './services.ts';
+import type { World } from './world.ts';
 
 /** A time in which an alarm was firing. */
 export interface Firing {

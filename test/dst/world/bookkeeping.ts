@@ -1,12 +1,12 @@
 /** Connects the model of a save to the real code that decides what an execution uploads and deletes. */
-import { layOutPack } from '../../../core/tasks/chunks/chunk.js';
-import { PackLedger } from '../../../core/tasks/chunks/ledger.js';
-import { manifestObjects } from '../../../core/tasks/queue/checkpoints/checkpoint-states.js';
-import { chunksOf, type ManifestFile, packsOf } from '../../../core/tasks/queue/checkpoints/manifest.js';
-import { checkpointPrefix, manifestKey } from '../../../core/tasks/queue/keys.js';
-import { parseManifest } from '../../../core/tasks/queue/parse.js';
-import type { CheckpointRef, Run } from '../../../core/tasks/queue/task.js';
-import type { ModelS3 } from './s3.js';
+import { layOutPack } from '@synkti/core/tasks/chunks/chunk';
+import { PackLedger } from '@synkti/core/tasks/chunks/ledger';
+import { manifestObjects } from '@synkti/core/tasks/queue/checkpoints/checkpoint-states';
+import { chunksOf, type ManifestFile, packsOf } from '@synkti/core/tasks/queue/checkpoints/manifest';
+import { checkpointPrefix, manifestKey } from '@synkti/core/tasks/queue/keys';
+import { parseManifest } from '@synkti/core/tasks/queue/parse';
+import type { CheckpointRef, Run } from '@synkti/core/tasks/queue/task';
+import type { ModelS3 } from '@synkti/testing/model-s3';
 
 export interface Content {
   readonly path: string;

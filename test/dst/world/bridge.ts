@@ -1,16 +1,16 @@
 /** Connects a node's controller to its task worker, as agent/tasks/bridge.ts and agent/tasks/host.ts do. */
-import { toPeerView } from '../../../agent/tasks/bridge.js';
-import { liveMembers } from '../../../core/gossip/gossip.js';
-import type { Member, WorkloadHealth } from '../../../core/gossip/member.js';
-import { isCordoned, taskDeadlineMs } from '../../../core/node/drain/tasks.js';
-import { workerRole } from '../../../core/node/scaling/sizing.js';
-import type { NodeState } from '../../../core/node/state.js';
-import type { WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
-import { openTasksIn, summarizeWorker } from '../../../core/tasks/worker/summary.js';
-import { countUnsettledTasks } from '../../../core/tasks/worker/worker.js';
-import type { Machine } from './machine.js';
-import { Worker } from './worker.js';
-import type { World } from './world.js';
+import { toPeerView } from '@synkti/agent/tasks/bridge';
+import { liveMembers } from '@synkti/core/gossip/gossip';
+import type { Member, WorkloadHealth } from '@synkti/core/gossip/member';
+import { isCordoned, taskDeadlineMs } from '@synkti/core/node/drain/tasks';
+import { workerRole } from '@synkti/core/node/scaling/sizing';
+import type { NodeState } from '@synkti/core/node/state';
+import type { WorkerEffect, WorkerEvent } from '@synkti/core/tasks/worker/port';
+import { openTasksIn, summarizeWorker } from '@synkti/core/tasks/worker/summary';
+import { countUnsettledTasks } from '@synkti/core/tasks/worker/worker';
+import type { Machine } from './machine.ts';
+import { Worker } from './worker.ts';
+import type { World } from './world.ts';
 
 /** The workload is unhealthy after this many failures in a row to list the queue. */
 const MAX_LIST_FAILURES = 5;

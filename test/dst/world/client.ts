@@ -1,21 +1,19 @@
 /** Connects the real code of the command line to the models of AWS. */
 import { Readable } from 'node:stream';
-import type { QueueStore } from '../../../aws/tasks/store.js';
-import type { StoreCall, StoreEntry, StoreOutcome } from '../../../core/cloud/store-calls.js';
-import { chance, randomInt } from '../../../core/rng.js';
-import { sizedSpec } from '../../../core/scaling/size.js';
-import { SUBMITTED } from '../../../core/tasks/queue/keys.js';
-import { FEATURES } from '../../../core/tasks/queue/nodes/features.js';
-import { messageOf } from '../../../core/text/error-message.js';
-import type { Session } from '../../../tools/client/account/session.js';
-import { withWaitingTasks } from '../../../tools/client/status/waiting-tasks.js';
-import { viewOf } from '../../../tools/client/view/build.js';
-import { readAnswers } from '../../../tools/client/view/read.js';
-import type { ClusterView } from '../../../tools/client/view/view.js';
-import { describe } from '../../../tools/emulator/ec2/model/describe.js';
-import { instanceOutput } from '../../../tools/emulator/ec2/output.js';
-import { BUCKET, REGION } from './setup.js';
-import type { World } from './world.js';
+import type { QueueStore } from '@synkti/aws/tasks/store';
+import type { Session } from '@synkti/client';
+import { readAnswers } from '@synkti/client/test/internals';
+import { type ClusterView, viewOf } from '@synkti/client/view';
+import type { StoreCall, StoreEntry, StoreOutcome } from '@synkti/core/cloud/store-calls';
+import { chance, randomInt } from '@synkti/core/rng';
+import { sizedSpec } from '@synkti/core/scaling/size';
+import { SUBMITTED } from '@synkti/core/tasks/queue/keys';
+import { FEATURES } from '@synkti/core/tasks/queue/nodes/features';
+import { messageOf } from '@synkti/core/text/error-message';
+import { describe, instanceOutput } from '@synkti/emulator/test/internals';
+import { withWaitingTasks } from '@synkti/jobs/reports';
+import { BUCKET, REGION } from './setup.ts';
+import type { World } from './world.ts';
 
 /** A request fails with this after its sender was turned off, or has given up. */
 export class NoAnswer extends Error {}

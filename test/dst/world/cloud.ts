@@ -3,32 +3,37 @@
  * when it arrives. Its response may be late or lost.
  */
 
-import { kindOfCode } from '../../../aws/errors.js';
-import { type CloudErrorKind, type LaunchRequest, lockKey, type NodeCall } from '../../../core/cloud/calls.js';
-import type { AnyCall, AnyOutcome, Orphan } from '../../../core/cloud/fallback-calls.js';
-import type { SlotLaunch } from '../../../core/cloud/slot-generation.js';
-import { TAG } from '../../../core/cloud/tags.js';
-import { FORMAT } from '../../../core/formats.js';
-import { RELEASE_KEY } from '../../../core/release/record.js';
-import { failure, success } from '../../../core/result.js';
-import { chance, randomBetween } from '../../../core/rng.js';
-import { SIZE_KEY } from '../../../core/scaling/size.js';
-import { countedSpec } from '../../../core/spec/spec.js';
-import { expandOpenKey } from '../../../core/tasks/queue/arrays/arrays.js';
-import { OPEN } from '../../../core/tasks/queue/keys.js';
-import { type WallMs, wallMs } from '../../../core/time.js';
-import { describe, describeStatus } from '../../../tools/emulator/ec2/model/describe.js';
-import { createFleet } from '../../../tools/emulator/ec2/model/fleet.js';
-import { terminate } from '../../../tools/emulator/ec2/model/life.js';
-import { createModel, DEFAULT_EC2 } from '../../../tools/emulator/ec2/model/state.js';
-import { createTags } from '../../../tools/emulator/ec2/model/tags.js';
-import { createTemplate, createTemplateVersion } from '../../../tools/emulator/ec2/model/templates.js';
-import type { Ec2Model } from '../../../tools/emulator/ec2/model/types.js';
-import { AwsError } from '../../../tools/emulator/wire/error.js';
-import { fleetRequestOf, launchAnswerOf, nodeViewOf } from '../core-view.js';
-import { findMissingPermission, type NodeRights } from '../permissions.js';
-import { ALL_ZONES, priceOf, REGION, ZONES } from './setup.js';
-import type { World } from './world.js';
+import { kindOfCode } from '@synkti/aws/errors';
+import { type CloudErrorKind, type LaunchRequest, lockKey, type NodeCall } from '@synkti/core/cloud/calls';
+import type { AnyCall, AnyOutcome, Orphan } from '@synkti/core/cloud/fallback-calls';
+import type { SlotLaunch } from '@synkti/core/cloud/slot-generation';
+import { TAG } from '@synkti/core/cloud/tags';
+import { FORMAT } from '@synkti/core/formats';
+import { RELEASE_KEY } from '@synkti/core/release/record';
+import { failure, success } from '@synkti/core/result';
+import { chance, randomBetween } from '@synkti/core/rng';
+import { SIZE_KEY } from '@synkti/core/scaling/size';
+import { countedSpec } from '@synkti/core/spec/spec';
+import { expandOpenKey } from '@synkti/core/tasks/queue/arrays/arrays';
+import { OPEN } from '@synkti/core/tasks/queue/keys';
+import { type WallMs, wallMs } from '@synkti/core/time';
+import { AwsError } from '@synkti/emulator/parts';
+import {
+  createFleet,
+  createModel,
+  createTags,
+  createTemplate,
+  createTemplateVersion,
+  DEFAULT_EC2,
+  describe,
+  describeStatus,
+  type Ec2Model,
+  terminate,
+} from '@synkti/emulator/test/internals';
+import { fleetRequestOf, launchAnswerOf, nodeViewOf } from '../core-view.ts';
+import { findMissingPermission, type NodeRights } from '../permissions.ts';
+import { ALL_ZONES, priceOf, REGION, ZONES } from './setup.ts';
+import type { World } from './world.ts';
 
 type Call = NodeCall | AnyCall;
 export type Service = 's3' | 'ssm' | 'ec2' | 'elb' | 'cloudwatch';

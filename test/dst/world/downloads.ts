@@ -1,7 +1,7 @@
 /** The downloads of a boot script. Meanwhile, the agent only reports their progress, as in agent/main.ts. */
-import { progressTag, TAG } from '../../../core/cloud/tags.js';
-import type { Node } from './node.js';
-import type { World } from './world.js';
+import { progressTag, TAG } from '@synkti/core/cloud/tags';
+import type { Node } from './node.ts';
+import type { World } from './world.ts';
 
 const REPORT_MS = 30_000;
 

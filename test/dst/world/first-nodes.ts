@@ -1,11 +1,11 @@
-import type { Outcome } from '../../../core/cloud/calls.js';
-import { launchRequest, regularCapacityType } from '../../../core/slots/launch.js';
-import { choosePools } from '../../../core/slots/pools.js';
-import { diskOfSlot } from '../../../core/slots/volume.js';
-import { fullZones, type Place, withoutZones } from '../../../core/slots/zone-share.js';
-import { zoneSpotLimit } from '../../../core/spec/zone-share.js';
-import { BUCKET } from './setup.js';
-import type { World } from './world.js';
+import type { Outcome } from '@synkti/core/cloud/calls';
+import { launchRequest, regularCapacityType } from '@synkti/core/slots/launch';
+import { choosePools } from '@synkti/core/slots/pools';
+import { diskOfSlot } from '@synkti/core/slots/volume';
+import { fullZones, type Place, withoutZones } from '@synkti/core/slots/zone-share';
+import { zoneSpotLimit } from '@synkti/core/spec/zone-share';
+import { BUCKET } from './setup.ts';
+import type { World } from './world.ts';
 
 /** Does the work of a deployment: the first launch of each slot, and its slot record. */
 export function launchFirstNodes(world: World): void {

@@ -2,31 +2,31 @@
  * Runs the fallback functions: the real handler of the reconciler, and the real scripts of the others. Their events come
  * from the model of EC2, and are delayed, repeated, and lost.
  */
-import { runScript, type ScriptParts } from '../../../aws/fallback/run.js';
-import type { ClusterEvent } from '../../../core/cloud/fallback-calls.js';
-import type { Script } from '../../../core/cloud/script.js';
-import type { ClusterSnapshot } from '../../../core/fallback/action.js';
-import type { ActionOptions } from '../../../core/fallback/carry-out.js';
-import { readCluster } from '../../../core/fallback/cluster-snapshot.js';
+import { runScript, type ScriptParts } from '@synkti/aws/fallback/run';
+import type { ClusterEvent } from '@synkti/core/cloud/fallback-calls';
+import type { Script } from '@synkti/core/cloud/script';
+import type { ClusterSnapshot } from '@synkti/core/fallback/action';
+import type { ActionOptions } from '@synkti/core/fallback/carry-out';
+import { readCluster } from '@synkti/core/fallback/cluster-snapshot';
 import {
   type FallbackResult,
   fillRequestedSlot,
   handleInterruption,
   handleStart,
   handleTermination,
-} from '../../../core/fallback/functions.js';
-import { publishEvents } from '../../../core/fallback/publish.js';
-import { chance, randomBetween } from '../../../core/rng.js';
-import { specParameterName } from '../../../core/spec/spec.js';
-import { after } from '../../../core/time.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import type { HandlerParts } from '../../../lambda/host.js';
-import { createReconcilerHandler } from '../../../lambda/reconciler.js';
-import type { Telemetry } from '../../../lambda/telemetry.js';
-import type { Transition } from '../../../tools/emulator/ec2/model/types.js';
-import { queueStoreOf } from './client.js';
-import { CLUSTER, REGION } from './setup.js';
-import type { World } from './world.js';
+} from '@synkti/core/fallback/functions';
+import { publishEvents } from '@synkti/core/fallback/publish';
+import { chance, randomBetween } from '@synkti/core/rng';
+import { specParameterName } from '@synkti/core/spec/spec';
+import { after } from '@synkti/core/time';
+import { MINUTE_MS } from '@synkti/core/units';
+import type { Transition } from '@synkti/emulator/test/internals';
+import type { HandlerParts } from '@synkti/lambda/host';
+import { createReconcilerHandler } from '@synkti/lambda/reconciler';
+import type { Telemetry } from '@synkti/lambda/telemetry';
+import { queueStoreOf } from './client.ts';
+import { CLUSTER, REGION } from './setup.ts';
+import type { World } from './world.ts';
 
 const BUDGET_MS = MINUTE_MS;
 const RECONCILER_TIMEOUT_MS = 2 * MINUTE_MS;

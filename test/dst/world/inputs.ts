@@ -2,11 +2,11 @@
  * The inputs of tasks on one machine. With `aws prepare=`, each task needs a folder, which stands for its data, packages,
  * and image. A machine needs that time to fill a folder once, and all its tasks share the result.
  */
-import type { TaskSpec } from '../../../core/tasks/queue/task.js';
-import type { WorkerEvent } from '../../../core/tasks/worker/port.js';
-import { Violation } from '../checks/violation.js';
-import type { Machine } from './machine.js';
-import type { Setup } from './setup.js';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import type { WorkerEvent } from '@synkti/core/tasks/worker/port';
+import { Violation } from '../checks/violation.ts';
+import type { Machine } from './machine.ts';
+import type { Setup } from './setup.ts';
 
 /** With all inputs in the cache, the agent still lists the data, reads the versions, and copies the working folder. */
 export const WARM_START_MS = 500;

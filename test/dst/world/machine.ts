@@ -6,23 +6,23 @@
  * only every 4 or 16 seconds. With `timers=exact`, it gets every event of a real agent.
  */
 
-import type { SlotLaunch } from '../../../core/cloud/slot-generation.js';
-import { TAG } from '../../../core/cloud/tags.js';
-import type { Exchange } from '../../../core/gossip/member.js';
-import type { NodeEffect, NodeEvent, WorkloadStatus } from '../../../core/node/port.js';
-import type { NodeState } from '../../../core/node/state.js';
-import { specToRun } from '../../../core/release/versions.js';
-import { chance, hash32, randomBetween } from '../../../core/rng.js';
-import type { Spec } from '../../../core/spec/spec.js';
-import { after, type Context } from '../../../core/time.js';
-import { shutDownFromInside } from '../../../tools/emulator/ec2/model/life.js';
-import type { Release } from '../../formats/release.js';
-import { Bridge } from './bridge.js';
-import type { Node } from './node.js';
-import { type Defect, defectIn, Services } from './services.js';
-import { diskInTags, MEMORY_MIB, targetGroupArn } from './setup.js';
-import { readExchange, readMessages } from './wire.js';
-import type { World } from './world.js';
+import type { SlotLaunch } from '@synkti/core/cloud/slot-generation';
+import { TAG } from '@synkti/core/cloud/tags';
+import type { Exchange } from '@synkti/core/gossip/member';
+import type { NodeEffect, NodeEvent, WorkloadStatus } from '@synkti/core/node/port';
+import type { NodeState } from '@synkti/core/node/state';
+import { specToRun } from '@synkti/core/release/versions';
+import { chance, hash32, randomBetween } from '@synkti/core/rng';
+import type { Spec } from '@synkti/core/spec/spec';
+import { after, type Context } from '@synkti/core/time';
+import { shutDownFromInside } from '@synkti/emulator/test/internals';
+import type { Release } from '../../formats/release.ts';
+import { Bridge } from './bridge.ts';
+import type { Node } from './node.ts';
+import { type Defect, defectIn, Services } from './services.ts';
+import { diskInTags, MEMORY_MIB, targetGroupArn } from './setup.ts';
+import { readExchange, readMessages } from './wire.ts';
+import type { World } from './world.ts';
 
 const PORT = 7946;
 const WEB_TARGETS = targetGroupArn('web');

@@ -1,5 +1,5 @@
-import type { StoreCall } from '../../../core/cloud/store-calls.js';
-import { LEASES, OPEN } from '../../../core/tasks/queue/keys.js';
+import type { StoreCall } from '@synkti/core/cloud/store-calls';
+import { LEASES, OPEN } from '@synkti/core/tasks/queue/keys';
 
 /** What a line of a story can wait for. */
 export const MOMENTS = [

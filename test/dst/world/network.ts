@@ -1,5 +1,5 @@
-import { chance, randomBetween } from '../../../core/rng.js';
-import type { Rng } from '../../../core/time.js';
+import { chance, randomBetween } from '@synkti/core/rng';
+import type { Rng } from '@synkti/core/time';
 
 /** The faults that hit datagrams and calls at random. All but `slowMs` are probabilities. */
 export const CLEAR_WEATHER = {

@@ -1,10 +1,10 @@
-import { chargedMs } from '../../../core/billing.js';
-import type { SlotLaunch } from '../../../core/cloud/slot-generation.js';
-import { HOUR_MS, MINUTE_MS } from '../../../core/units.js';
-import type { Instance, InstanceRecord } from '../../../tools/emulator/ec2/model/types.js';
-import type { Machine } from './machine.js';
-import { priceOf, ROOT_VOLUMES, sizeOf } from './setup.js';
-import type { World } from './world.js';
+import { chargedMs } from '@synkti/core/billing';
+import type { SlotLaunch } from '@synkti/core/cloud/slot-generation';
+import { HOUR_MS, MINUTE_MS } from '@synkti/core/units';
+import type { Instance, InstanceRecord } from '@synkti/emulator/test/internals';
+import type { Machine } from './machine.ts';
+import { priceOf, ROOT_VOLUMES, sizeOf } from './setup.ts';
+import type { World } from './world.ts';
 
 export const names = (nodes: readonly Node[]): string => nodes.map(({ name }) => name).join(' and ');
 

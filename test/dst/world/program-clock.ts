@@ -1,5 +1,5 @@
 /** The time of one program. */
-import type { Below } from './programs.js';
+import type { Below } from './programs.ts';
 
 export class ProgramClock {
   readonly #host: Pick<Below, 'world' | 'after'>;

@@ -4,17 +4,17 @@
  * contents repeat. A restore reports an inconsistent checkpoint if the two files do not match.
  */
 
-import { hash32 } from '../../../core/rng.js';
-import { chunksOf, type ManifestFile, writeManifest } from '../../../core/tasks/queue/checkpoints/manifest.js';
-import { manifestKey } from '../../../core/tasks/queue/keys.js';
-import { parseManifest } from '../../../core/tasks/queue/parse.js';
-import type { CheckpointRef, TaskSpec } from '../../../core/tasks/queue/task.js';
-import { taskKey } from '../../../core/tasks/queue/task.js';
-import type { MonoMs } from '../../../core/time.js';
-import type { Idling } from './activity.js';
-import type { Bookkeeping } from './bookkeeping.js';
-import type { ProgramClock } from './program-clock.js';
-import type { ModelS3 } from './s3.js';
+import { hash32 } from '@synkti/core/rng';
+import { chunksOf, type ManifestFile, writeManifest } from '@synkti/core/tasks/queue/checkpoints/manifest';
+import { manifestKey } from '@synkti/core/tasks/queue/keys';
+import { parseManifest } from '@synkti/core/tasks/queue/parse';
+import type { CheckpointRef, TaskSpec } from '@synkti/core/tasks/queue/task';
+import { taskKey } from '@synkti/core/tasks/queue/task';
+import type { MonoMs } from '@synkti/core/time';
+import type { ModelS3 } from '@synkti/testing/model-s3';
+import type { Idling } from './activity.ts';
+import type { Bookkeeping } from './bookkeeping.ts';
+import type { ProgramClock } from './program-clock.ts';
 
 /** The behavior of a program, encoded in its command line. */
 export interface Behavior {

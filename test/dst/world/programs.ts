@@ -1,18 +1,18 @@
 /** The programs of one machine and the work of their host, in virtual time: starts, checkpoints, uploads, and exits. */
 
-import { chance, randomInt } from '../../../core/rng.js';
-import { NOTHING_KEPT, writeKeptFiles } from '../../../core/tasks/queue/files/kept-files.js';
-import { keptKey } from '../../../core/tasks/queue/keys.js';
-import { type CheckpointRef, type TaskSpec, taskKey, type Usage } from '../../../core/tasks/queue/task.js';
-import type { WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
-import type { MonoMs } from '../../../core/time.js';
-import { Violation } from '../checks/violation.js';
-import { activityOf } from './activity.js';
-import { openBooks } from './bookkeeping.js';
-import type { Inputs } from './inputs.js';
-import { behaviorOf, neverSaves, type Program, type Reaction, restoredSteps, STEP_MS, uploadOf } from './program.js';
-import { ProgramClock } from './program-clock.js';
-import type { World } from './world.js';
+import { chance, randomInt } from '@synkti/core/rng';
+import { NOTHING_KEPT, writeKeptFiles } from '@synkti/core/tasks/queue/files/kept-files';
+import { keptKey } from '@synkti/core/tasks/queue/keys';
+import { type CheckpointRef, type TaskSpec, taskKey, type Usage } from '@synkti/core/tasks/queue/task';
+import type { WorkerEffect, WorkerEvent } from '@synkti/core/tasks/worker/port';
+import type { MonoMs } from '@synkti/core/time';
+import { Violation } from '../checks/violation.ts';
+import { activityOf } from './activity.ts';
+import { openBooks } from './bookkeeping.ts';
+import type { Inputs } from './inputs.ts';
+import { behaviorOf, neverSaves, type Program, type Reaction, restoredSteps, STEP_MS, uploadOf } from './program.ts';
+import { ProgramClock } from './program-clock.ts';
+import type { World } from './world.ts';
 
 /** The machine that runs the programs. */
 export interface Below {

@@ -1,14 +1,14 @@
 /** The programs of a machine's services, and the agent's health checks of them. */
-import type { WorkloadHealth } from '../../../core/gossip/member.js';
-import type { NodeEffect, WorkloadStatus } from '../../../core/node/port.js';
-import { versionToPin } from '../../../core/node/release/own-pins.js';
-import { pinKey } from '../../../core/release/pins.js';
-import { randomBetween } from '../../../core/rng.js';
-import type { WorkloadSpec } from '../../../core/spec/spec.js';
-import { MINUTE_MS } from '../../../core/units.js';
-import type { Machine } from './machine.js';
-import { targetGroupArn } from './setup.js';
-import type { World } from './world.js';
+import type { WorkloadHealth } from '@synkti/core/gossip/member';
+import type { NodeEffect, WorkloadStatus } from '@synkti/core/node/port';
+import { versionToPin } from '@synkti/core/node/release/own-pins';
+import { pinKey } from '@synkti/core/release/pins';
+import { randomBetween } from '@synkti/core/rng';
+import type { WorkloadSpec } from '@synkti/core/spec/spec';
+import { MINUTE_MS } from '@synkti/core/units';
+import type { Machine } from './machine.ts';
+import { targetGroupArn } from './setup.ts';
+import type { World } from './world.ts';
 
 /** The agent delays restarts more and more, so further exits change nothing. */
 const MAX_EXITS = 8;

@@ -1,13 +1,13 @@
 /** The `cluster` and `aws` lines of a story: what is deployed, and how AWS behaves. The defaults are a deployment's. */
-import { type AwsBehavior, DEFAULT_BEHAVIOR, UNVERIFIED_BEHAVIOR } from '../../../aws/behavior.js';
-import { TAG } from '../../../core/cloud/tags.js';
-import { estimatedPrice, type InstanceSize, instanceSize } from '../../../core/hardware/instance-sizes.js';
-import type { DeploymentSpec } from '../../../core/spec/deployment.js';
-import { DEFAULT_POLICY } from '../../../core/spec/policy.js';
-import { DEFAULT_SCALING, type PoolSpec } from '../../../core/spec/spec.js';
-import { HOUR_MS, MINUTE_MS, SECOND_MS } from '../../../core/units.js';
-import { vCpusOf } from '../../../tools/emulator/ec2/model/quotas.js';
-import { timeIn, type Words } from '../story/words.js';
+import { type AwsBehavior, DEFAULT_BEHAVIOR, UNVERIFIED_BEHAVIOR } from '@synkti/aws/behavior';
+import { TAG } from '@synkti/core/cloud/tags';
+import { estimatedPrice, type InstanceSize, instanceSize } from '@synkti/core/hardware/instance-sizes';
+import type { DeploymentSpec } from '@synkti/core/spec/deployment';
+import { DEFAULT_POLICY } from '@synkti/core/spec/policy';
+import { DEFAULT_SCALING, type PoolSpec } from '@synkti/core/spec/spec';
+import { HOUR_MS, MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { vCpusOf } from '@synkti/emulator/test/internals';
+import { timeIn, type Words } from '../story/words.ts';
 
 export const BUCKET = 'synkti-dst';
 export const CLUSTER = 'dst';

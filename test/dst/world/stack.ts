@@ -3,18 +3,18 @@
  * the previous deployment if one of them fails. Otherwise it only writes the spec and announces that, and a story rolls
  * back by itself.
  */
-import { runScript } from '../../../aws/fallback/run.js';
-import { keepLargerSize } from '../../../core/fallback/kept-size.js';
-import { NO_SHORTAGE, PENDING, type StackRequest, type StackResponse } from '../../../core/fallback/stack.js';
-import { isWatched } from '../../../core/spec/deployment.js';
-import { workloadsDigest } from '../../../core/spec/revision.js';
-import { type Spec, specParameterName } from '../../../core/spec/spec.js';
-import { after } from '../../../core/time.js';
-import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
-import { reportDeployment } from '../../../lambda/deployment-events.js';
-import { waitForProof } from '../../../lambda/proof.js';
-import { CLUSTER } from './setup.js';
-import type { SpecChange, World } from './world.js';
+import { runScript } from '@synkti/aws/fallback/run';
+import { keepLargerSize } from '@synkti/core/fallback/kept-size';
+import { NO_SHORTAGE, PENDING, type StackRequest, type StackResponse } from '@synkti/core/fallback/stack';
+import { isWatched } from '@synkti/core/spec/deployment';
+import { workloadsDigest } from '@synkti/core/spec/revision';
+import { type Spec, specParameterName } from '@synkti/core/spec/spec';
+import { after } from '@synkti/core/time';
+import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { reportDeployment } from '@synkti/lambda/deployment-events';
+import { waitForProof } from '@synkti/lambda/proof';
+import { CLUSTER } from './setup.ts';
+import type { SpecChange, World } from './world.ts';
 
 /** The time in which a stage works. */
 const STAGE_MS = 855 * SECOND_MS;

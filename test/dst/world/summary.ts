@@ -1,5 +1,5 @@
-import type { Node } from './node.js';
-import type { World } from './world.js';
+import type { Node } from './node.ts';
+import type { World } from './world.ts';
 
 /** The state of the cluster, as one line of a timeline. */
 export function summaryOf(world: World): string {

@@ -2,23 +2,22 @@
  * The user of the task queue, who submits, cancels, and retries with the real code of the command line. This file also
  * keeps the truth about each task, which it takes from the submissions and from the leases in S3.
  */
-import { cancelTasks } from '../../../aws/tasks/end.js';
-import { queueReader } from '../../../aws/tasks/reader.js';
-import type { QueueStore } from '../../../aws/tasks/store.js';
-import { isFinal } from '../../../aws/tasks/view.js';
-import { memberId } from '../../../core/tasks/queue/arrays/member-id.js';
-import { openKey } from '../../../core/tasks/queue/keys.js';
-import { tasksFrom } from '../../../core/tasks/queue/submission.js';
-import type { Lease, TaskSpec } from '../../../core/tasks/queue/task.js';
-import { UserError } from '../../../core/text/user-error.js';
-import { nextRun } from '../../../tools/client/tasks/repeat/retry.js';
-import { planTasks } from '../../../tools/client/tasks/submit/after.js';
-import { putTasks } from '../../../tools/client/tasks/submit/put.js';
-import { NoAnswer, queueStoreOf } from './client.js';
-import { folderOf } from './inputs.js';
-import type { Node } from './node.js';
-import type { ProgramRun } from './program.js';
-import type { World } from './world.js';
+import { cancelTasks } from '@synkti/aws/tasks/end';
+import { queueReader } from '@synkti/aws/tasks/reader';
+import type { QueueStore } from '@synkti/aws/tasks/store';
+import { isFinal } from '@synkti/aws/tasks/view';
+import { memberId } from '@synkti/core/tasks/queue/arrays/member-id';
+import { openKey } from '@synkti/core/tasks/queue/keys';
+import { tasksFrom } from '@synkti/core/tasks/queue/submission';
+import type { Lease, TaskSpec } from '@synkti/core/tasks/queue/task';
+import { UserError } from '@synkti/core/text/user-error';
+import { planTasks, putTasks } from '@synkti/jobs/submit';
+import { nextRun } from '@synkti/jobs/test/internals';
+import { NoAnswer, queueStoreOf } from './client.ts';
+import { folderOf } from './inputs.ts';
+import type { Node } from './node.ts';
+import type { ProgramRun } from './program.ts';
+import type { World } from './world.ts';
 
 /** The latest run of a task. All times are virtual. */
 export interface Task {

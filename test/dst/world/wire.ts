@@ -1,5 +1,5 @@
-import type { Exchange, Message } from '../../../core/gossip/member.js';
-import type { Release } from '../../formats/release.js';
+import type { Exchange, Message } from '@synkti/core/gossip/member';
+import type { Release } from '../../formats/release.ts';
 
 /**
  * Returns the messages as the receiver reads them, or null if it drops them. They pass through the wire format only

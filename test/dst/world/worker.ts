@@ -1,27 +1,27 @@
 /** The host of one task worker. It carries out the worker's requests to S3 and to its peers, and runs its programs. */
 
-import type { NodeView } from '../../../core/cloud/calls.js';
-import type { StoreOutcome } from '../../../core/cloud/store-calls.js';
-import { taskCapacity } from '../../../core/hardware/instance-sizes.js';
-import { chance, randomInt } from '../../../core/rng.js';
-import { asLaunched } from '../../../core/sizes/fit.js';
-import { idleDevices } from '../../../core/sizes/gpus.js';
-import type { TasksWorkload } from '../../../core/spec/spec.js';
-import { CRIU_PROBLEMS, LEASES } from '../../../core/tasks/queue/keys.js';
-import type { PeerMessage, WorkerEffect, WorkerEvent } from '../../../core/tasks/worker/port.js';
-import { AFTER_OUTAGE_NOTE } from '../../../core/tasks/worker/running/ending.js';
-import type { WorkerState } from '../../../core/tasks/worker/worker.js';
-import { fail } from '../../../tools/emulator/ec2/model/life.js';
-import * as current from '../../formats/core.js';
-import type { Release } from '../../formats/release.js';
-import { checkIdleNote } from './activity.js';
-import type { Bridge } from './bridge.js';
-import { Inputs } from './inputs.js';
-import type { Machine } from './machine.js';
-import { Programs } from './programs.js';
-import { failure } from './s3.js';
-import { diskInTags, type Setup, sizeOf } from './setup.js';
-import type { World } from './world.js';
+import type { NodeView } from '@synkti/core/cloud/calls';
+import type { StoreOutcome } from '@synkti/core/cloud/store-calls';
+import { taskCapacity } from '@synkti/core/hardware/instance-sizes';
+import { chance, randomInt } from '@synkti/core/rng';
+import { asLaunched } from '@synkti/core/sizes/fit';
+import { idleDevices } from '@synkti/core/sizes/gpus';
+import type { TasksWorkload } from '@synkti/core/spec/spec';
+import { CRIU_PROBLEMS, LEASES } from '@synkti/core/tasks/queue/keys';
+import type { PeerMessage, WorkerEffect, WorkerEvent } from '@synkti/core/tasks/worker/port';
+import { AFTER_OUTAGE_NOTE } from '@synkti/core/tasks/worker/running/ending';
+import type { WorkerState } from '@synkti/core/tasks/worker/worker';
+import { fail } from '@synkti/emulator/test/internals';
+import { failure } from '@synkti/testing/model-s3';
+import * as current from '../../formats/core.ts';
+import type { Release } from '../../formats/release.ts';
+import { checkIdleNote } from './activity.ts';
+import type { Bridge } from './bridge.ts';
+import { Inputs } from './inputs.ts';
+import type { Machine } from './machine.ts';
+import { Programs } from './programs.ts';
+import { diskInTags, type Setup, sizeOf } from './setup.ts';
+import type { World } from './world.ts';
 
 type Effect<Type> = Extract<WorkerEffect, { readonly type: Type }>;
 

@@ -3,40 +3,39 @@
  * of the machines. The commands of a story (story/) change it, and the checks (checks/) watch it.
  */
 
-import { launchFromTags, TAG } from '../../../core/cloud/tags.js';
-import type { NodeEffect } from '../../../core/node/port.js';
-import { parseReleaseOrNull, RELEASE_KEY, type ReleaseRecord, releaseState } from '../../../core/release/record.js';
-import { rolloutState } from '../../../core/release/rollout.js';
-import { forkRng, seededRng } from '../../../core/rng.js';
-import { parseSize, SIZE_KEY, type SizeRecord, sizedSpec } from '../../../core/scaling/size.js';
-import { parseSpec } from '../../../core/spec/parse.js';
-import { type Spec, slotsOf } from '../../../core/spec/spec.js';
-import type { WorkerEffect } from '../../../core/tasks/worker/port.js';
-import { type Context, monoMs, type Rng, wallMs } from '../../../core/time.js';
-import { MINUTE_MS, SECOND_MS } from '../../../core/units.js';
-import { advance, shutDownFromInside } from '../../../tools/emulator/ec2/model/life.js';
-import type { Ec2Model, Transition } from '../../../tools/emulator/ec2/model/types.js';
-import * as current from '../../formats/core.js';
-import type { Release } from '../../formats/release.js';
-import { Checks } from '../checks/checks.js';
-import { timeText } from '../story/words.js';
-import { Alarms } from './alarms.js';
-import { Cloud } from './cloud.js';
-import { download } from './downloads.js';
-import { launchFirstNodes } from './first-nodes.js';
-import { Functions } from './functions.js';
-import { Machine } from './machine.js';
-import type { Moment } from './moments.js';
-import { MOMENTS_BY_LOG_CODE, momentOfRequest } from './moments.js';
-import { CLEAR_WEATHER, Network } from './network.js';
-import { Node } from './node.js';
-import { EventQueue } from './queue.js';
-import { ModelS3, type StoredObject } from './s3.js';
-import { type Breakage, defectIn, flawIn } from './services.js';
-import { firstSpec, type Setup } from './setup.js';
-import { Stack } from './stack.js';
-import { summaryOf } from './summary.js';
-import { Tasks } from './tasks.js';
+import { launchFromTags, TAG } from '@synkti/core/cloud/tags';
+import type { NodeEffect } from '@synkti/core/node/port';
+import { parseReleaseOrNull, RELEASE_KEY, type ReleaseRecord, releaseState } from '@synkti/core/release/record';
+import { rolloutState } from '@synkti/core/release/rollout';
+import { forkRng, seededRng } from '@synkti/core/rng';
+import { parseSize, SIZE_KEY, type SizeRecord, sizedSpec } from '@synkti/core/scaling/size';
+import { parseSpec } from '@synkti/core/spec/parse';
+import { type Spec, slotsOf } from '@synkti/core/spec/spec';
+import type { WorkerEffect } from '@synkti/core/tasks/worker/port';
+import { type Context, monoMs, type Rng, wallMs } from '@synkti/core/time';
+import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
+import { advance, type Ec2Model, shutDownFromInside, type Transition } from '@synkti/emulator/test/internals';
+import { EventQueue } from '@synkti/testing/event-queue';
+import { ModelS3, type StoredObject } from '@synkti/testing/model-s3';
+import * as current from '../../formats/core.ts';
+import type { Release } from '../../formats/release.ts';
+import { Checks } from '../checks/checks.ts';
+import { timeText } from '../story/words.ts';
+import { Alarms } from './alarms.ts';
+import { Cloud } from './cloud.ts';
+import { download } from './downloads.ts';
+import { launchFirstNodes } from './first-nodes.ts';
+import { Functions } from './functions.ts';
+import { Machine } from './machine.ts';
+import type { Moment } from './moments.ts';
+import { MOMENTS_BY_LOG_CODE, momentOfRequest } from './moments.ts';
+import { CLEAR_WEATHER, Network } from './network.ts';
+import { Node } from './node.ts';
+import { type Breakage, defectIn, flawIn } from './services.ts';
+import { firstSpec, type Setup } from './setup.ts';
+import { Stack } from './stack.ts';
+import { summaryOf } from './summary.ts';
+import { Tasks } from './tasks.ts';
 
 export interface WorldOptions {
   /** Adds the logs of nodes and functions to the timeline. */

@@ -1,6 +1,6 @@
 /** Builds an image with AWS clients by other authors, from the programs of this machine and two packages. */
 import { join } from 'node:path';
-import { ROOT, type User } from '../journeys/shell.js';
+import { ROOT, type User } from '../journeys/shell.ts';
 
 const JAVASCRIPT_PROBE = `
 const STS = require('aws-sdk/clients/sts');

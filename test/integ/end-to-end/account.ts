@@ -11,22 +11,27 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { AssumeRoleCommand, STSClient } from '@aws-sdk/client-sts';
-import { unzip } from '../../../aws/zip.js';
-import { ownPackage } from '../../../tools/cli/init/own-package.js';
-import { END_TO_END_POLICY } from '../../../tools/client/end-to-end/permissions.js';
-import type { TestReport } from '../../../tools/client/end-to-end/run.js';
-import { NODE_PYTHONS } from '../../../tools/client/up/settings.js';
-import { type AwsEmulator, examplePrices, startEmulator } from '../../../tools/emulator/index.js';
-import { BOOTED_SHUTDOWN_MS, type BootSettings, planOfBoot } from '../../../tools/rehearsal/boot/node.js';
-import { findBundles } from '../../../tools/rehearsal/bundles.js';
-import { NODE_MACHINE, planFromUserData } from '../../../tools/rehearsal/node/boot.js';
-import { subnetOf } from '../../../tools/rehearsal/pools.js';
-import { findEngine } from '../../../tools/rehearsal/service/docker.js';
-import { specTimes, stubFor } from '../../../tools/rehearsal/stack/adapt-spec.js';
-import { templateHooks } from '../../../tools/rehearsal/stack/hooks.js';
-import { offerTypesOfUp } from '../../../tools/rehearsal/stage.js';
-import { timings } from '../../../tools/rehearsal/timings.js';
-import { ROOT } from '../journeys/shell.js';
+import { unzip } from '@synkti/aws/zip';
+import { ownPackage } from '@synkti/cli/test/internals';
+import { NODE_PYTHONS } from '@synkti/client/up';
+import { END_TO_END_POLICY, type TestReport } from '@synkti/diagnostics/end-to-end';
+import { type AwsEmulator, examplePrices, startEmulator } from '@synkti/emulator';
+import { subnetOf } from '@synkti/rehearsal/app';
+import { findBundles } from '@synkti/rehearsal/setup';
+import {
+  BOOTED_SHUTDOWN_MS,
+  type BootSettings,
+  findEngine,
+  NODE_MACHINE,
+  offerTypesOfUp,
+  planFromUserData,
+  planOfBoot,
+  specTimes,
+  stubFor,
+  templateHooks,
+  timings,
+} from '@synkti/rehearsal/test/internals';
+import { ROOT } from '../journeys/shell.ts';
 
 export interface AccountOptions {
   readonly boot?: BootSettings;
@@ -47,7 +52,7 @@ const WHEELS = join(ROOT, 'node_modules/.cache/synkti-end-to-end-wheels');
 /** Booted nodes have no network, so this runs before. */
 export function downloadWheels(): void {
   if (existsSync(WHEELS)) return;
-  const uv = /\buv==[\d.]+/.exec(readFileSync(join(ROOT, 'tools/client/run/node/install.py'), 'utf8'))?.[0] ?? 'uv';
+  const uv = /\buv==[\d.]+/.exec(readFileSync(join(ROOT, 'packages/node-scripts/run/install.py'), 'utf8'))?.[0] ?? 'uv';
   const download = ['-m', 'pip', 'download', '--quiet', '--only-binary=:all:', '--dest', WHEELS];
   execFileSync('python3', [...download, 'xxhash', 'packaging', uv]);
   // Nodes can have an older Python than this machine.

@@ -1,6 +1,6 @@
 /** Faults that a real account could have. Each must fail exactly the named checks, and leave its cause in the archive. */
-import type { AwsEmulator } from '../../../tools/emulator/index.js';
-import type { AccountOptions } from './account.js';
+import type { AwsEmulator } from '@synkti/emulator';
+import type { AccountOptions } from './account.ts';
 
 export interface Fault extends AccountOptions {
   /** The steps that run. */

@@ -10,14 +10,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CloudFormationClient, DeleteStackCommand } from '@aws-sdk/client-cloudformation';
-import { inParallel } from '../../../aws/parallel.js';
-import { zip } from '../../../aws/zip.js';
-import { AwsError } from '../../../tools/emulator/wire/error.js';
-import { openBoot } from '../../../tools/rehearsal/boot/network.js';
-import { buildImage } from '../../agent/drivers/engine.js';
-import { check, say } from '../journeys/shell.js';
-import { type Account, type AccountOptions, downloadWheels, openAccount } from './account.js';
-import { deny, disableRules, FAULTS, type Fault } from './faults.js';
+import { buildImage } from '@synkti/agent/test/drivers/engine';
+import { inParallel } from '@synkti/aws/parallel';
+import { zip } from '@synkti/aws/zip';
+import { AwsError } from '@synkti/emulator/parts';
+import { openBoot } from '@synkti/rehearsal/setup';
+import { check, say } from '../journeys/shell.ts';
+import { type Account, type AccountOptions, downloadWheels, openAccount } from './account.ts';
+import { deny, disableRules, FAULTS, type Fault } from './faults.ts';
 
 async function inAccount(options: AccountOptions, act: (account: Account) => Promise<void>): Promise<void> {
   const account = await openAccount(options);

@@ -3,13 +3,11 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { AssumeRoleCommand, STSClient } from '@aws-sdk/client-sts';
-import { deploy, startEmulator } from '../../../tools/emulator/index.js';
-import { NODE_MACHINE, planFromUserData } from '../../../tools/rehearsal/node/boot.js';
-import { subnetOf } from '../../../tools/rehearsal/pools.js';
-import { withoutWait } from '../../../tools/rehearsal/stack/change.js';
-import { templateHooks } from '../../../tools/rehearsal/stack/hooks.js';
-import { leaveRealAccount } from '../journeys/account.js';
-import { check, ROOT, type User } from '../journeys/shell.js';
+import { deploy, startEmulator } from '@synkti/emulator';
+import { subnetOf } from '@synkti/rehearsal/app';
+import { NODE_MACHINE, planFromUserData, templateHooks, withoutWait } from '@synkti/rehearsal/test/internals';
+import { leaveRealAccount } from '../journeys/account.ts';
+import { check, ROOT, type User } from '../journeys/shell.ts';
 
 const ZONES = ['us-east-1a', 'us-east-1b'];
 const NETWORK = { vpcId: 'vpc-00000000000000001', availabilityZones: ZONES, privateSubnetIds: ZONES.map(subnetOf) };

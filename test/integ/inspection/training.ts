@@ -1,11 +1,11 @@
 /**
  * With the packed package and the times of AWS, a TensorBoard that keeps running sees a curve grow through an interruption,
- * and py-spy finds the training's function. Run it with `npx tsx test/integ/inspection/training.ts VENV` after
+ * and py-spy finds the training's function. Run it with `node test/integ/inspection/training.ts VENV` after
  * `npm run build`, with a virtual environment that has both. It prints the figures of docs/figures.md, and judges none.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { check, journey, say } from '../journeys/shell.js';
-import { type Account, openAccount, synthesize, until } from './account.js';
+import { check, journey, say } from '../journeys/shell.ts';
+import { type Account, openAccount, synthesize, until } from './account.ts';
 
 const bin = `${process.argv[2]}/bin`;
 

@@ -1,6 +1,6 @@
 /** A rehearsal plays the AWS account of the journeys that run `synkti up`. */
 import { join } from 'node:path';
-import { check, type User } from './shell.js';
+import { check, type User } from './shell.ts';
 
 /** Starts the rehearsal of docs/up.md. */
 export async function inAccount(user: User, flags: string, act: (user: User) => Promise<void>): Promise<void> {

@@ -1,4 +1,4 @@
-import { check, journey, REHEARSED, type User } from './shell.js';
+import { check, journey, REHEARSED, type User } from './shell.ts';
 
 const SERVER = `import { createServer } from 'node:http';
 

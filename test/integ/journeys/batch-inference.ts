@@ -1,10 +1,10 @@
 /**
  * The example of batch inference runs as an array, without a fault, with a notice, and with a crash. Run it with
- * `npx tsx test/integ/journeys/batch-inference.ts` after `npm run build`. It needs python3.
+ * `node test/integ/journeys/batch-inference.ts` after `npm run build`. It needs python3.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, journey, ROOT } from './shell.js';
+import { check, journey, ROOT } from './shell.ts';
 
 const IDS = Array.from({ length: 240 }, (_, index) => `q${index}`);
 const TASK = {

@@ -4,13 +4,13 @@
  */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { PREVIOUS } from '@synkti/testing/releases';
 import { Duration, aws_ec2 as ec2, Stack } from 'aws-cdk-lib';
 import manifest from '../../../package.json' with { type: 'json' };
-import { newApp } from '../../lib/synth.js';
-import { type Library, loadRelease } from '../../released/programs.js';
-import { PREVIOUS } from '../../released/releases.js';
-import { specsIn, unlistedChanges } from '../../released/specs.js';
-import { check, checkReport, journey, REHEARSED, ROOT, type User } from './shell.js';
+import { newApp } from '../../lib/synth.ts';
+import { type Library, loadRelease } from '../../released/programs.ts';
+import { specsIn, unlistedChanges } from '../../released/specs.ts';
+import { check, checkReport, journey, REHEARSED, ROOT, type User } from './shell.ts';
 
 const CDK = join(ROOT, 'node_modules/.bin/cdk');
 /** The oldest version that Synkti supports. A mirror of PyPI can lack the one that the CDK's command line would choose. */

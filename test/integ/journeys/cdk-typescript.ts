@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, checkReport, journey, ROOT } from './shell.js';
+import { check, checkReport, journey, ROOT } from './shell.ts';
 
 const CDK = join(ROOT, 'node_modules/.bin/cdk');
 

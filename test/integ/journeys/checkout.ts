@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, journey, ROOT, type User } from './shell.js';
+import { check, journey, ROOT, type User } from './shell.ts';
 
 const DEPLOY = 'cdk deploy --method=direct --require-approval never';
 
@@ -61,7 +61,7 @@ const BREAKS: Readonly<Record<string, Break>> = {
 
 const brokenApp = (name: string, { workload, code = '' }: Break): string => `
 import { App, Duration, Stack, aws_ec2 as ec2, aws_iam as iam } from 'aws-cdk-lib';
-import { SynktiCluster, Workload } from '../lib/index.js';
+import { SynktiCluster, Workload } from '../lib/index.ts';
 
 const stack = new Stack(new App(), '${name}');
 const cluster = new SynktiCluster(stack, 'Web', {

@@ -4,9 +4,9 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { linkCdkOfUp, linkThisVersion } from '../../released/install.js';
-import { inAccount, leaveRealAccount } from './account.js';
-import { check, journey, ROOT, type User } from './shell.js';
+import { linkCdkOfUp, linkThisVersion } from '../../released/install.ts';
+import { inAccount, leaveRealAccount } from './account.ts';
+import { check, journey, ROOT, type User } from './shell.ts';
 
 const IMAGE = '/aws/service/ami-amazon-linux-latest/al2023-ami-kernel-6.12-x86_64';
 const NEW_AMI = 'ami-0123456789abcdef0';

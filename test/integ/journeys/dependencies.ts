@@ -4,7 +4,7 @@
  */
 import { readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, journey, ROOT, type User } from './shell.js';
+import { check, journey, ROOT, type User } from './shell.ts';
 
 const PAGE = readFileSync(join(ROOT, 'docs/dependencies.md'), 'utf8');
 

@@ -4,8 +4,8 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { DrillRecord } from '../../../tools/cli/drill/record.js';
-import { check, REHEARSED, type User } from './shell.js';
+import type { DrillRecord } from '@synkti/cli/test/internals';
+import { check, REHEARSED, type User } from './shell.ts';
 
 function requestCheck(user: User, folder: string) {
   const name = readdirSync(join(user.folder, folder)).find((one) => one.endsWith('.json')) ?? '';

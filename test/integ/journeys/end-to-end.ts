@@ -1,7 +1,7 @@
 /** The owner of an account installs the wheel, and runs `synkti verify-aws --end-to-end`. It needs npm's and Python's registries. */
 import { join } from 'node:path';
-import { inAccount, leaveRealAccount } from './account.js';
-import { check, journey } from './shell.js';
+import { inAccount, leaveRealAccount } from './account.ts';
+import { check, journey } from './shell.ts';
 
 await journey(async (user) => {
   leaveRealAccount(user);

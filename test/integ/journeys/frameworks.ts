@@ -1,12 +1,12 @@
 /**
  * The scripts of examples/training, for the Trainer of Hugging Face and for Lightning, go through two interruptions and a
- * node failure. Their models must equal those of undisturbed runs. Run it with `npx tsx test/integ/journeys/frameworks.ts`
+ * node failure. Their models must equal those of undisturbed runs. Run it with `node test/integ/journeys/frameworks.ts`
  * after `npm run build`. It needs a Python with torch, transformers, accelerate, and lightning: `PYTHON`, or `python3`.
  */
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, journey, ROOT, type User } from './shell.js';
+import { check, journey, ROOT, type User } from './shell.ts';
 
 /** Only a Python that a task names by its path has the packages of this machine. */
 const PYTHON =

@@ -10,8 +10,8 @@ import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { CreateBucketCommand, S3Client } from '@aws-sdk/client-s3';
 import { DeleteParameterCommand, PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
-import { ACCOUNT_ID } from '../../../tools/rehearsal/stack/places.js';
-import { check, checkReport, journey, REHEARSED, type User } from './shell.js';
+import { ACCOUNT_ID } from '@synkti/rehearsal/test/internals';
+import { check, checkReport, journey, REHEARSED, type User } from './shell.ts';
 
 const IS_RELEASE = process.argv[2] === 'others';
 const NEW_ACCOUNT = '--new-account';

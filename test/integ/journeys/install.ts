@@ -1,5 +1,5 @@
 /** A new user installs the package from a git URL and from the packed file, and runs the first command of the README. */
-import { check, checkReport, journey, REHEARSED, ROOT } from './shell.js';
+import { check, checkReport, journey, REHEARSED, ROOT } from './shell.ts';
 
 await journey(async (user) => {
   const rehearse = 'npx --no-install synkti rehearse --nodes 2 --interrupt 1@1s';

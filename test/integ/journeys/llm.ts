@@ -1,7 +1,7 @@
 /** A user rehearses the app of docs/llm.md. Conversations run through its relays during an interruption and an update. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, checkReport, journey, REHEARSED, ROOT, say } from './shell.js';
+import { check, checkReport, journey, REHEARSED, ROOT, say } from './shell.ts';
 
 await journey(async (user) => {
   user.installWithCdk();

@@ -6,10 +6,10 @@ import { once } from 'node:events';
 import { readFileSync, symlinkSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
-import { commandsIn } from '../../commands.js';
-import { LLAMA } from '../../programs.js';
-import { documents } from '../../sources.js';
-import { check, journey, REHEARSED, ROOT, say, type User } from './shell.js';
+import { commandsIn } from '@synkti/testing/commands';
+import { LLAMA } from '@synkti/testing/programs';
+import { documents } from '../../sources.ts';
+import { check, journey, REHEARSED, ROOT, say, type User } from './shell.ts';
 
 const WITHOUT_ACCOUNT = /^synkti (rehearse|simulate|sweep|completion|drill --local|verify-aws --permissions)\b/;
 const ENDPOINT = '--endpoint http://127.0.0.1:4566';

@@ -1,5 +1,5 @@
 import { DeleteParameterCommand, GetParameterCommand, PutParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
-import { check, journey, type User } from './shell.js';
+import { check, journey, type User } from './shell.ts';
 
 const APP = `
 import { Duration, App, Stack, aws_ec2 as ec2 } from 'aws-cdk-lib';

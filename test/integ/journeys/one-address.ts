@@ -2,10 +2,10 @@
  * A user without root follows the local part of the tutorial, rehearses a task, and runs `npm start`, with no loopback address
  * but 127.0.0.1. It needs `synkti` on the PATH. On Linux, ../one-address.sh prepares such a system.
  */
-import { hasAllAddresses } from '../../../tools/emulator/loopback.js';
-import { leaveRealAccount } from './account.js';
-import { check, journey, ROOT, say } from './shell.js';
-import { followLocalPart } from './tutorial-page.js';
+import { hasAllAddresses } from '@synkti/emulator/test/internals';
+import { leaveRealAccount } from './account.ts';
+import { check, journey, ROOT, say } from './shell.ts';
+import { followLocalPart } from './tutorial-page.ts';
 
 /** It has no handler for SIGUSR1, which must therefore not reach it. */
 const PROGRAM = `import os, pathlib, time

@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { GetSecretValueCommand, SecretsManagerClient } from '@aws-sdk/client-secrets-manager';
-import { unzip } from '../../../aws/zip.js';
-import { runDrills } from './drill.js';
-import { check, journey, type User } from './shell.js';
+import { unzip } from '@synkti/aws/zip';
+import { runDrills } from './drill.ts';
+import { check, journey, type User } from './shell.ts';
 
 const APP = `
 import { Duration, App, Stack, aws_ec2 as ec2, aws_ecs as ecs, aws_secretsmanager as secretsmanager } from 'aws-cdk-lib';

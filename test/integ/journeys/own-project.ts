@@ -6,9 +6,9 @@ import { createHash, randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { S3Client } from '@aws-sdk/client-s3';
-import { queueStore } from '../../../aws/tasks/store.js';
-import { PIECES } from '../../../core/tasks/queue/data/local-data.js';
-import { check, journey, ROOT, type User } from './shell.js';
+import { queueStore } from '@synkti/aws/tasks/store';
+import { PIECES } from '@synkti/core/tasks/queue/data/local-data';
+import { check, journey, ROOT, type User } from './shell.ts';
 
 const TOKEN = 'token-7c1f-of-the-journey';
 const PAGE = readFileSync(join(ROOT, 'docs/run.md'), 'utf8');

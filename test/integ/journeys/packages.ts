@@ -3,7 +3,7 @@
  * conda-forge. The arguments select stories, for example `workspace active`.
  */
 import { join } from 'node:path';
-import { check, journey } from './shell.js';
+import { check, journey } from './shell.ts';
 
 interface StoryFolder {
   write(files: Readonly<Record<string, string>>): void;

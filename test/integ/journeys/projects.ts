@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, journey, type User } from './shell.js';
+import { check, journey, type User } from './shell.ts';
 
 function notebookOf(...sources: string[]): string {
   const outputs = [{ output_type: 'stream', name: 'stdout', text: 'outdated' }];

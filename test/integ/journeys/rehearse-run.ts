@@ -1,7 +1,7 @@
 /** `synkti run --rehearse` finds a lost model, and the command that it prints passes. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, journey } from './shell.js';
+import { check, journey } from './shell.ts';
 
 const TRAIN = `import os, pathlib, sys, time, six
 assert (os.environ["TOKEN"], sys.argv[1], os.environ["SYNKTI_CPUS"]) == ("from the shell", "3", "8")

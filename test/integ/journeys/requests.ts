@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { DescribeInstancesCommand, DescribeVolumesCommand, EC2Client } from '@aws-sdk/client-ec2';
-import { check, journey, REHEARSED, type User } from './shell.js';
+import { check, journey, REHEARSED, type User } from './shell.ts';
 
 const APP = `const { App, aws_ec2: ec2, Size, Stack } = require('aws-cdk-lib');
 const { Scaling, SynktiCluster, Workload } = require('synkti');

@@ -5,8 +5,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { commandsIn } from '../../commands.js';
-import { check, ROOT, type User } from './shell.js';
+import { commandsIn } from '@synkti/testing/commands';
+import { check, ROOT, type User } from './shell.ts';
 
 /** The folder of this journey, inside that of the user. */
 export const FOLDER = 'day';

@@ -4,8 +4,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { zip } from '../../../aws/zip.js';
-import { check, journey, type User } from './shell.js';
+import { zip } from '@synkti/aws/zip';
+import { check, journey, type User } from './shell.ts';
 
 const WHEEL = 'synkti-0.7.0-py3-none-any.whl';
 

@@ -1,10 +1,10 @@
 /**
  * A user checks with `rehearse --same-result` whether interruptions change the results of a file of tasks, some of which
- * have the usual mistakes. Run it with `npx tsx test/integ/journeys/same-result.ts` after `npm run build`. It needs make.
+ * have the usual mistakes. Run it with `node test/integ/journeys/same-result.ts` after `npm run build`. It needs make.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, journey, REHEARSED, type User } from './shell.js';
+import { check, journey, REHEARSED, type User } from './shell.ts';
 
 /** Sums the numbers up to 40 in about 12 s. With FORGETS, it loses the sum, but not the step, when it resumes. */
 const SUM = `step=0 sum=0

@@ -1,6 +1,6 @@
 /**
  * A new user with an empty folder, the packed package, and a shell. Each other file of this folder is one journey. Run one
- * with `npx tsx test/integ/journeys/NAME.ts` after `npm run prepack`.
+ * with `node test/integ/journeys/NAME.ts` after `npm run prepack`.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -41,7 +41,7 @@ export class User {
   /** Puts both Python wheels into `wheels/`. */
   packWheels(): void {
     if (PACKAGES !== undefined) this.shell(`cp -r ${PACKAGES}/wheels .`);
-    else this.shell(`npx tsx scripts/wheel.ts --no-build ${this.folder}/wheels`, { cwd: ROOT });
+    else this.shell(`node scripts/wheel.ts --no-build ${this.folder}/wheels`, { cwd: ROOT });
   }
 
   /** Installs the packed package, which needs no registry, and other packages. Adds their programs to the PATH. */

@@ -1,7 +1,7 @@
 /** An assistant has only the installed skill, and runs each of its commands with its sample program. The emulator is its AWS. */
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { check, journey } from './shell.js';
+import { check, journey } from './shell.ts';
 
 await journey(async (user) => {
   user.install();

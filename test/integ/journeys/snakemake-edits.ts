@@ -1,11 +1,11 @@
 /**
  * A scientist edits a workflow between its runs. Each task must run the same jobs, and give the same results, as Snakemake
- * alone in a copy of the directory. Run it with `npx tsx test/integ/journeys/snakemake-edits.ts` after `npm run build`.
+ * alone in a copy of the directory. Run it with `node test/integ/journeys/snakemake-edits.ts` after `npm run build`.
  * It needs Git, and Snakemake on the PATH.
  */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { check, journey, type User } from './shell.js';
+import { check, journey, type User } from './shell.ts';
 
 /** Each job notes its start outside the workflow. */
 const START = 'START = "echo {rule} >> $NOTES; "\n';

@@ -1,7 +1,7 @@
 /** Workflows that need more than Snakemake's S3 storage gives. With the executor, each is right or refused with its cause. */
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, type User } from './shell.js';
+import { check, type User } from './shell.ts';
 
 /** A sample sheet by listing, a directory behind a checkpoint, a pipe, and a rule that needs more memory for its retry. */
 const DIFFICULT = `(SAMPLES,) = glob_wildcards("reads/{sample}.txt")

@@ -1,6 +1,6 @@
 /**
  * Kills examples/snakemake/resume.py at random moments, without Synkti, and compares its result with that of an undisturbed
- * Snakemake. Run it with `npx tsx test/integ/journeys/snakemake-kills.ts [SEED]`. It needs Snakemake on the PATH.
+ * Snakemake. Run it with `node test/integ/journeys/snakemake-kills.ts [SEED]`. It needs Snakemake on the PATH.
  */
 import { spawn } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as wait } from 'node:timers/promises';
-import { check, journey, ROOT, say, type User } from './shell.js';
+import { check, journey, ROOT, say, type User } from './shell.ts';
 
 /** Each job notes its start outside the workflow, and has half of its output for a while. */
 const SNAKEFILE = `START = "echo {rule} {wildcards} >> ../starts; "

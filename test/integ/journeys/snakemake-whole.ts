@@ -1,7 +1,7 @@
 /** A whole workflow as one task, with the commands of docs/snakemake.md, through a notice and through a crash. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, type User } from './shell.js';
+import { check, type User } from './shell.ts';
 
 /** In the first execution, the job behind the checkpoint stays with half of its output. */
 const SNAKEFILE = `START = "echo {rule} >> $NOTES; "

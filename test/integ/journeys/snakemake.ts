@@ -1,14 +1,14 @@
 /**
  * A scientist runs a Snakefile that knows nothing of Synkti, as docs/snakemake.md says. The nodes of a rehearsal install
- * Snakemake from PyPI, and MAFFT and datamash from conda-forge. Run it with `npx tsx test/integ/journeys/snakemake.ts`
+ * Snakemake from PyPI, and MAFFT and datamash from conda-forge. Run it with `node test/integ/journeys/snakemake.ts`
  * after `npm run prepack`. It needs Python 3.11, Git, and micromamba. With `all`, it also edits the Snakefile, lets rules
  * fail, cancels 200 jobs, and runs the workflows of the other snakemake-*.ts files.
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, journey, ROOT, say, type User } from './shell.js';
-import { runDifficultJobs } from './snakemake-jobs.js';
-import { runWholeWorkflows } from './snakemake-whole.js';
+import { check, journey, ROOT, say, type User } from './shell.ts';
+import { runDifficultJobs } from './snakemake-jobs.ts';
+import { runWholeWorkflows } from './snakemake-whole.ts';
 
 const PROGRAMS = 'mafft=7.526 datamash=1.9';
 const RESULTS = ['aligned.fa', 'lengths.tsv', 'report.txt'];
@@ -192,7 +192,7 @@ await journey(async (user) => {
   user.shell('touch gate && PATH=$PATH:$PWD/programs/bin snakemake --cores 2 -s local/Snakefile -d local && rm gate*');
 
   for (const name of process.argv[2] === 'all' ? ['kills', 'edits'] : []) {
-    say(user.shell(`npx tsx test/integ/journeys/snakemake-${name}.ts`, { cwd: ROOT }));
+    say(user.shell(`node test/integ/journeys/snakemake-${name}.ts`, { cwd: ROOT }));
   }
 
   const rehearsal = user.start(`synkti rehearse --app 'node app.mjs' --run '${JOB}' --run-limit 2h`);

@@ -1,11 +1,11 @@
 /**
  * Five programs without checkpoints go through two interruptions, with the commands of docs/suspend.md and the packed
  * package. Then a program of `synkti run` moves with its dependencies. Run it as root with
- * `npx tsx test/integ/journeys/suspend.ts`. It needs Python 3, Java 17, and ffmpeg.
+ * `node test/integ/journeys/suspend.ts`. It needs Python 3, Java 17, and ffmpeg.
  */
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, journey, ROOT, type User } from './shell.js';
+import { check, journey, ROOT, type User } from './shell.ts';
 
 /** The programs must still run at the second interruption, however fast the first move is. */
 const SECONDS = 100;

@@ -6,10 +6,10 @@
  * The emulator's buckets have no KMS keys, so test/lib/up-team.long.test.ts covers those. company.ts has a restricted account.
  */
 import { join } from 'node:path';
-import { ACCOUNT_ID } from '../../../tools/rehearsal/stack/places.js';
-import { linkCdkOfUp, linkThisVersion } from '../../released/install.js';
-import { inAccount, leaveRealAccount } from './account.js';
-import { check, journey, type User } from './shell.js';
+import { ACCOUNT_ID } from '@synkti/rehearsal/test/internals';
+import { linkCdkOfUp, linkThisVersion } from '../../released/install.ts';
+import { inAccount, leaveRealAccount } from './account.ts';
+import { check, journey, type User } from './shell.ts';
 
 const PASSWORD = 'only-for-the-team';
 

@@ -1,11 +1,11 @@
 /**
  * A training with the Trainer of Hugging Face fails late, gets a fix, and continues. Its model must equal that of the same
- * two runs without Synkti. Run it with `npx tsx test/integ/journeys/training-fix.ts` after `npm run build`. It needs a
+ * two runs without Synkti. Run it with `node test/integ/journeys/training-fix.ts` after `npm run build`. It needs a
  * Python with torch, transformers, and accelerate: `PYTHON`, or `python3`.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, journey, ROOT } from './shell.js';
+import { check, journey, ROOT } from './shell.ts';
 
 const PYTHON = process.env.PYTHON ?? 'python3';
 const VARIABLES = ['OMP_NUM_THREADS=1', 'STEP_SECONDS=0'];

@@ -1,13 +1,13 @@
 /**
  * A new user trains a model on spot nodes, from a folder with a script. The commands are those of the documentation. They
  * run with the packed package in an empty folder, against a rehearsal. Run it with
- * `npx tsx test/integ/journeys/training.ts` after `npm run build`. It needs Python 3 and no network.
+ * `node test/integ/journeys/training.ts` after `npm run build`. It needs Python 3 and no network.
  */
 import { CreateSecretCommand, SecretsManagerClient } from '@aws-sdk/client-secrets-manager';
 import { GetParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
-import { zip } from '../../../aws/zip.js';
-import { FOLDER, researchersDay } from './researchers-day.js';
-import { check, journey, type User } from './shell.js';
+import { zip } from '@synkti/aws/zip';
+import { FOLDER, researchersDay } from './researchers-day.ts';
+import { check, journey, type User } from './shell.ts';
 
 const STEPS = 40;
 

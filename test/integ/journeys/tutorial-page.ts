@@ -1,7 +1,7 @@
 /** Types the commands of docs/tutorial.md, and compares their output with the page. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, ROOT, say, type User } from './shell.js';
+import { check, ROOT, say, type User } from './shell.ts';
 
 const [LOCAL = '', IN_AWS = ''] = readFileSync(join(ROOT, 'docs/tutorial.md'), 'utf8').split('\n## Run it in AWS\n');
 

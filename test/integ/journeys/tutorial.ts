@@ -3,9 +3,9 @@
  * plays the AWS account. The argument can name a wheel that is already built. The journey needs a package registry and Python 3.
  */
 import { join } from 'node:path';
-import { inAccount, leaveRealAccount } from './account.js';
-import { journey, ROOT } from './shell.js';
-import { followAwsPart, followLocalPart } from './tutorial-page.js';
+import { inAccount, leaveRealAccount } from './account.ts';
+import { journey, ROOT } from './shell.ts';
+import { followAwsPart, followLocalPart } from './tutorial-page.ts';
 
 await journey(async (user) => {
   leaveRealAccount(user);

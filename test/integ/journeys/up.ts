@@ -9,10 +9,10 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { CloudFormationClient } from '@aws-sdk/client-cloudformation';
-import { stackEvents } from '../../../tools/client/stacks/read.js';
-import { ACCOUNT_ID } from '../../../tools/rehearsal/stack/places.js';
-import { inAccount, leaveRealAccount } from './account.js';
-import { check, journey, type User } from './shell.js';
+import { stackEvents } from '@synkti/client/stacks';
+import { ACCOUNT_ID } from '@synkti/rehearsal/test/internals';
+import { inAccount, leaveRealAccount } from './account.ts';
+import { check, journey, type User } from './shell.ts';
 
 /** Its first execution ends only by a fault, so the result shows that it has continued from the checkpoint. */
 const TRAIN = `import os, pathlib, time

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, checkReport, journey, REHEARSED } from './shell.js';
+import { check, checkReport, journey, REHEARSED } from './shell.ts';
 
 const SERVER = `const fs = require('node:fs');
 const http = require('node:http');

@@ -8,11 +8,11 @@ import { once } from 'node:events';
 import { copyFileSync, mkdirSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { createServer, request } from 'node:http';
 import { join } from 'node:path';
-import { isOnlyLoopback } from '../../../core/loopback.js';
-import { POWER_OFF_EXIT_CODE } from '../../../core/node/port.js';
-import { MIB } from '../../../core/units.js';
-import { IMDS_PORT } from '../../../tools/emulator/imds/server.js';
-import type { BootingNode, BootPlan } from '../../../tools/emulator/index.js';
+import { isOnlyLoopback } from '@synkti/core/loopback';
+import { POWER_OFF_EXIT_CODE } from '@synkti/core/node/port';
+import { MIB } from '@synkti/core/units';
+import type { BootingNode, BootPlan } from '@synkti/emulator';
+import { IMDS_PORT } from '@synkti/emulator/test/internals';
 
 export const MEMORY_MIB = 1_024;
 const HOST = '10.0.2.1';

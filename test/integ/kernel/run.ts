@@ -6,18 +6,18 @@
  * Run it as root after `npm run build`:
  *
  *     bash test/integ/kernel/image.sh IMAGE
- *     unshare --net npx tsx test/integ/kernel/run.ts IMAGE
+ *     unshare --net node test/integ/kernel/run.ts IMAGE
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { POWER_OFF_EXIT_CODE } from '@synkti/core/node/port';
+import { type AwsEmulator, deploy, startEmulator } from '@synkti/emulator';
+import { placesOf } from '@synkti/rehearsal/app';
+import { findBundles } from '@synkti/rehearsal/setup';
 import { App, Duration, aws_ec2 as ec2, aws_iam as iam, Size, Stack } from 'aws-cdk-lib';
-import { POWER_OFF_EXIT_CODE } from '../../../core/node/port.js';
-import { SynktiCluster, Workload } from '../../../lib/index.js';
-import { type AwsEmulator, deploy, startEmulator } from '../../../tools/emulator/index.js';
-import { findBundles } from '../../../tools/rehearsal/bundles.js';
-import { placesOf } from '../../../tools/rehearsal/stack/places.js';
-import { check, journey, ROOT, say, type User } from '../journeys/shell.js';
-import { layCable, MEMORY_MIB, planMachine } from './machine.js';
+import { SynktiCluster, Workload } from '../../../lib/index.ts';
+import { check, journey, ROOT, say, type User } from '../journeys/shell.ts';
+import { layCable, MEMORY_MIB, planMachine } from './machine.ts';
 
 const REGION = 'us-east-1';
 const JOB = join(import.meta.dirname, 'job');

@@ -1,6 +1,6 @@
 /** The engine of rehearsals, with vLLM's counters for the cache. It names itself, and says how a request has arrived. */
 import type { RequestListener } from 'node:http';
-import { LlmEngine } from '../../../tools/rehearsal/llm/engine.js';
+import { LlmEngine } from '@synkti/rehearsal/test/internals';
 
 const { HOST = '', PORT } = process.env;
 const engine = new LlmEngine(20);

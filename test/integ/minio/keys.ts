@@ -1,11 +1,11 @@
 /** `keys.ts ENDPOINT BUCKET`: our own client and AWS's SDK read what the other has written, under awkward keys. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { bucketAccess } from '../../../aws/bucket-access.js';
-import { type Credentials, credentialsIn } from '../../../aws/client.js';
-import { createObjectClient } from '../../../aws/object-client.js';
-import { s3Client } from '../../../aws/s3.js';
-import { createTransfer } from '../../../aws/transfer.js';
+import { bucketAccess } from '@synkti/aws/bucket-access';
+import { type Credentials, credentialsIn } from '@synkti/aws/client';
+import { createObjectClient } from '@synkti/aws/object-client';
+import { s3Client } from '@synkti/aws/s3';
+import { createTransfer } from '@synkti/aws/transfer';
 
 const KEYS = [
   'a b+c',

@@ -7,10 +7,10 @@ import { type AddressInfo, connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { MIB } from '../../../core/units.js';
-import { bundleClient } from '../../bench/_checkpoint-programs.js';
-import { BUCKET, withMinio } from '../../bench/_minio.js';
-import { check } from '../journeys/shell.js';
+import { MIB } from '@synkti/core/units';
+import { bundleClient } from '../../bench/_checkpoint-programs.ts';
+import { BUCKET, withMinio } from '../../bench/_minio.ts';
+import { check } from '../journeys/shell.ts';
 
 const CUTS = 3;
 
@@ -41,7 +41,7 @@ await withMinio(tmpdir(), async ({ folder, endpoint, environment, emptyBucket })
   const node = (args: readonly string[], variables = {}) =>
     promisify(execFile)(process.execPath, args, { env: { ...environment, ...variables } });
   // It throws if our client and AWS's SDK disagree.
-  await node(['--import', 'tsx', join(import.meta.dirname, 'keys.ts'), endpoint, BUCKET]);
+  await node([join(import.meta.dirname, 'keys.ts'), endpoint, BUCKET]);
 
   const [client, state] = [join(folder, 'client.mjs'), join(folder, 'work/state')];
   writeFileSync(client, await bundleClient());

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { check, type User } from '../journeys/shell.js';
+import { check, type User } from '../journeys/shell.ts';
 
 type Observed = Readonly<Record<string, unknown>>;
 /** Judges a row whose value differs from that of the plain run. @param said is all that `synkti run` has printed */

@@ -1,7 +1,7 @@
-/** Checks the table of docs/process.md on the local cluster. Run it with `npx tsx` after `npm run build`. */
+/** Checks the table of docs/process.md on the local cluster. Run it with `node` after `npm run build`. */
 import { join } from 'node:path';
-import { journey, ROOT } from '../journeys/shell.js';
-import { compareProbe } from './compare.js';
+import { journey, ROOT } from '../journeys/shell.ts';
+import { compareProbe } from './compare.ts';
 
 const CLI = `${process.execPath} ${ROOT}/dist/synkti.mjs`;
 

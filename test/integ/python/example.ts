@@ -1,8 +1,8 @@
 /** Runs a project of examples/ on an emulated cluster, with the commands of its page. */
 import { cpSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, journey, ROOT, say, type User } from '../journeys/shell.js';
-import { startLab } from './lab.js';
+import { check, journey, ROOT, say, type User } from '../journeys/shell.ts';
+import { startLab } from './lab.ts';
 
 /** Returns the first code block of a page that contains the text. */
 export function block(page: string, text: string): string {

@@ -4,8 +4,8 @@
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { check, ROOT } from '../journeys/shell.js';
-import { block, withExample } from './example.js';
+import { check, ROOT } from '../journeys/shell.ts';
+import { block, withExample } from './example.ts';
 
 const { PYTHON } = process.env;
 if (PYTHON === undefined)

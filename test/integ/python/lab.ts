@@ -2,13 +2,11 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { AssumeRoleCommand, STSClient } from '@aws-sdk/client-sts';
+import { deploy, type EmulatorEvent, startEmulator } from '@synkti/emulator';
+import { subnetOf } from '@synkti/rehearsal/app';
+import { NODE_MACHINE, planFromUserData, templateHooks, withoutWait } from '@synkti/rehearsal/test/internals';
 import { App, aws_ec2 as ec2, aws_iam as iam, Stack, aws_s3 as s3 } from 'aws-cdk-lib';
-import { SynktiCluster, Workload } from '../../../lib/index.js';
-import { deploy, type EmulatorEvent, startEmulator } from '../../../tools/emulator/index.js';
-import { NODE_MACHINE, planFromUserData } from '../../../tools/rehearsal/node/boot.js';
-import { subnetOf } from '../../../tools/rehearsal/pools.js';
-import { withoutWait } from '../../../tools/rehearsal/stack/change.js';
-import { templateHooks } from '../../../tools/rehearsal/stack/hooks.js';
+import { SynktiCluster, Workload } from '../../../lib/index.ts';
 
 const [account, region] = ['123456789012', 'us-east-1'];
 const ZONES = ['us-east-1a', 'us-east-1b'];

@@ -1,14 +1,14 @@
 /**
  * The light wheel with the programs of others: scikit-learn, Dask, and Jupyter through a notice and a crash, the manual's
- * examples, and CPython's tests. Run it with `npx tsx --tsconfig tsconfig.cdk.json test/integ/python/run.ts` after
+ * examples, and CPython's tests. Run it with `node --conditions=synkti-source test/integ/python/run.ts` after
  * `npm run prepack`. With the argument `faults` or `local`, it runs only that half. Many installations of Python lack
  * the module `test`: PYTHON_WITH_TESTS names one that has it.
  */
 import { cpSync, existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { check, journey, ROOT, say, type User } from '../journeys/shell.js';
-import { startLab } from './lab.js';
+import { check, journey, ROOT, say, type User } from '../journeys/shell.ts';
+import { startLab } from './lab.ts';
 
 const PROGRAMS = ['search', 'graph', 'cells', 'steps'];
 

@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { GetObjectCommand, ListObjectsV2Command, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
-import { check, ROOT } from '../journeys/shell.js';
-import { block, withExample } from './example.js';
+import { check, ROOT } from '../journeys/shell.ts';
+import { block, withExample } from './example.ts';
 
 const PAGE = 's3-to-s3';
 const DAYS = [1, 2, 3, 4, 5, 6];

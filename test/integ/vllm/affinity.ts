@@ -1,19 +1,19 @@
 /**
  * Two relays with affinity in front of two real vLLM servers, with their own schedulers and prefix caches (scheduler.py).
  * vLLM's counters must show the hits in each API, and a conversation must keep its transcript while its node is killed.
- * Run it with `SYNKTI_TEST_VLLM=PYTHON npx tsx test/integ/vllm/affinity.ts`, where PYTHON has vLLM.
+ * Run it with `SYNKTI_TEST_VLLM=PYTHON node test/integ/vllm/affinity.ts`, where PYTHON has vLLM.
  */
 import assert from 'node:assert/strict';
 import type { ChildProcess } from 'node:child_process';
+import { AffinityRelays, listOf } from '@synkti/agent/test/relay/affinity-setup';
+import { clientOf } from '@synkti/agent/test/relay/cutter';
+import { startWith } from '@synkti/agent/test/relay/setup';
+import { killVllm, startScript } from '@synkti/agent/test/relay/vllm/engine';
+import { eventually } from '@synkti/agent/test/wait';
+import { parseAnswers } from '@synkti/core/relay/recent';
+import { type AnswerApi, PATHS } from '@synkti/core/relay/request';
 import type { ChatCompletionMessageParam } from 'openai/resources';
-import { parseAnswers } from '../../../core/relay/recent.js';
-import { type AnswerApi, PATHS } from '../../../core/relay/request.js';
-import { AffinityRelays, listOf } from '../../agent/relay/affinity-setup.js';
-import { clientOf } from '../../agent/relay/cutter.js';
-import { startWith } from '../../agent/relay/setup.js';
-import { killVllm, startScript } from '../../agent/relay/vllm/engine.js';
-import { eventually } from '../../agent/wait.js';
-import { say } from '../journeys/shell.js';
+import { say } from '../journeys/shell.ts';
 
 const started: ChildProcess[] = [];
 process.once('exit', () => started.forEach(killVllm));

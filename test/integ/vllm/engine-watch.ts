@@ -1,7 +1,7 @@
 /**
  * The agent's driver runs a real vLLM, with its own engine process and scheduler (scheduler.py). The driver must read its
  * context length and count its requests, must not take a long prompt or queue for a hang, and must notice a stopped engine.
- * Run it with `npx tsx test/integ/vllm/engine-watch.ts PYTHON`, where PYTHON has vLLM.
+ * Run it with `node test/integ/vllm/engine-watch.ts PYTHON`, where PYTHON has vLLM.
  */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
@@ -10,13 +10,13 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createEngine } from '../../../agent/drivers/docker-engine.js';
-import { createProcessDriver } from '../../../agent/drivers/process.js';
-import { createWorkloads } from '../../../agent/host/workloads.js';
-import type { WorkloadStatus } from '../../../core/node/port.js';
-import type { ProcessWorkload } from '../../../core/spec/spec.js';
-import { eventually } from '../../agent/wait.js';
-import { say } from '../journeys/shell.js';
+import { createEngine } from '@synkti/agent/drivers/docker-engine';
+import { createProcessDriver } from '@synkti/agent/drivers/process';
+import { createWorkloads } from '@synkti/agent/host/workloads';
+import { eventually } from '@synkti/agent/test/wait';
+import type { WorkloadStatus } from '@synkti/core/node/port';
+import type { ProcessWorkload } from '@synkti/core/spec/spec';
+import { say } from '../journeys/shell.ts';
 
 const LIMIT_S = 10;
 const PATIENCE_MS = 1_200_000;

@@ -2,15 +2,16 @@
  * The cleanup of a rollback sends the deletion of each resource that the new release has added to the function of the
  * previous release. That of 0.10.0 goes by the properties, and terminates all nodes if it recognizes none of them.
  */
+
+import { NEEDS_HISTORY, PREVIOUS } from '@synkti/testing/releases';
 import { Stack } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { RELEASE } from '../../../lib/release.js';
-import { earlierRelease } from '../../formats/release.js';
-import { NEEDS_HISTORY, PREVIOUS } from '../../released/releases.js';
-import { sources } from '../../sources.js';
-import { EXAMPLES } from '../examples.js';
-import { newApp } from '../synth.js';
+import { RELEASE } from '../../../lib/release.ts';
+import { earlierRelease } from '../../formats/release.ts';
+import { sources } from '../../sources.ts';
+import { EXAMPLES } from '../examples.ts';
+import { newApp } from '../synth.ts';
 
 interface Resource {
   readonly Type: string;
@@ -22,7 +23,7 @@ const KINDS_OF_PREVIOUS_RELEASE = ['Contents', 'InstanceTypes', 'Proof', 'Slots'
 
 it('adds no kind of custom resource that the previous release would misread', () => {
   expect(PREVIOUS.version, 'Later releases ignore unknown resources, so delete this test and the next.').toBe('0.10.0');
-  const text = sources(['lib', 'bin', 'examples', 'tools/temporary'])
+  const text = sources(['lib', 'bin', 'examples'])
     .map((file) => file.text)
     .join('\n');
   const kinds = [...text.matchAll(/resourceType: 'Custom::Synkti(\w+)'/g)].map(([, kind]) => kind);

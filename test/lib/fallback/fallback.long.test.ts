@@ -1,15 +1,15 @@
 /** The triggers of the fallback functions, and the order in which a stack creates and deletes resources. */
+
+import { readEvent } from '@synkti/core/fallback/event';
+import { SIGNALS } from '@synkti/core/interruption/signals';
+import { parseTemplate } from '@synkti/emulator';
+import { compilePattern, dependencyGraph } from '@synkti/emulator/test/internals';
 import { Duration, aws_ec2 as ec2, aws_logs as logs, RemovalPolicy, Stack } from 'aws-cdk-lib';
 import { Match, Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { readEvent } from '../../../core/fallback/event.js';
-import { SIGNALS } from '../../../core/interruption/signals.js';
-import { SynktiCluster } from '../../../lib/index.js';
-import { dependencyGraph } from '../../../tools/emulator/cloudformation/graph.js';
-import { parseTemplate } from '../../../tools/emulator/cloudformation/template.js';
-import { compilePattern } from '../../../tools/emulator/events/pattern.js';
-import { EXAMPLES } from '../examples.js';
-import { newApp, newStack, synth, WEB } from '../synth.js';
+import { SynktiCluster } from '../../../lib/index.ts';
+import { EXAMPLES } from '../examples.ts';
+import { newApp, newStack, synth, WEB } from '../synth.ts';
 
 const { template } = synth();
 
@@ -93,7 +93,7 @@ describe('queues', () => {
     const fed = queues.filter(({ RedrivePolicy }) => RedrivePolicy !== undefined);
     const windows = mappings.map((one) => one.MaximumBatchingWindowInSeconds).sort((a, b) => a - b);
     const delays = fed.map(({ DelaySeconds }) => DelaySeconds).sort((a, b) => a - b);
-    // test/lambda/busy-account.long.test.ts shows that few reads result from these windows.
+    // lambda/test/busy-account.long.test.ts shows that few reads result from these windows.
     expect([windows, delays]).toEqual([
       [0, 15],
       [30, 45],

@@ -1,8 +1,9 @@
 /** The policies of the functions allow each function its own calls, and no others. */
+
+import type { AnyCall } from '@synkti/core/cloud/fallback-calls';
 import { Duration } from 'aws-cdk-lib';
 import { describe, expect, it } from 'vitest';
-import type { AnyCall } from '../../../core/cloud/fallback-calls.js';
-import { Workload } from '../../../lib/index.js';
+import { Workload } from '../../../lib/index.ts';
 import {
   ACCOUNT,
   BUCKET,
@@ -15,8 +16,8 @@ import {
   launchCalls,
   policyOf,
   type Statement,
-} from '../iam.js';
-import { synth } from '../synth.js';
+} from '../iam.ts';
+import { synth } from '../synth.ts';
 
 type Op = AnyCall['op'];
 type Name = 'Interruption' | 'Termination' | 'Reconciler' | 'Lifecycle';

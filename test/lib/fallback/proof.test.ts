@@ -1,9 +1,10 @@
 /** The resources that make a deployment wait for the proof of its version. */
+
+import { PENDING } from '@synkti/core/fallback/stack';
 import { Duration } from 'aws-cdk-lib';
 import type { Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { PENDING } from '../../../core/fallback/stack.js';
-import { synth } from '../synth.js';
+import { synth } from '../synth.ts';
 
 const stagesOf = (template: Template) => Object.entries(template.findResources('Custom::SynktiProof'));
 const resultOf = (template: Template) =>

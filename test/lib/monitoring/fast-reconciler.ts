@@ -2,9 +2,9 @@
  * The code of a reconciler whose time passes only in its pauses, which it skips. The real one repeats a failed launch for
  * more than a minute. This one makes the same calls at once, however slow the machine is.
  */
-import { monoMs } from '../../../core/time.js';
-import { lambdaHandler } from '../../../lambda/host.js';
-import { createReconcilerHandler } from '../../../lambda/reconciler.js';
+import { monoMs } from '@synkti/core/time';
+import { lambdaHandler } from '@synkti/lambda/host';
+import { createReconcilerHandler } from '@synkti/lambda/reconciler';
 
 export const handler = lambdaHandler('reconciler', (parts) => (event, context) => {
   const timeoutMs = context.getRemainingTimeInMillis();

@@ -4,10 +4,10 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { CloudWatchClient, PutMetricDataCommand } from '@aws-sdk/client-cloudwatch';
+import type { MetricName } from '@synkti/core/metrics';
+import { deploy, startEmulator } from '@synkti/emulator';
+import { clientConfig } from '@synkti/rehearsal/test/internals';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import type { MetricName } from '../../../core/metrics.js';
-import { deploy, startEmulator } from '../../../tools/emulator/index.js';
-import { clientConfig } from '../../../tools/rehearsal/stage.js';
 
 const ROOT = join(import.meta.dirname, '../../..');
 const SECTION = readFileSync(join(ROOT, 'docs/runbook.md'), 'utf8').split('\n## Set up alarms for jobs')[1] ?? '';

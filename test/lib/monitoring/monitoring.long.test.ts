@@ -1,19 +1,19 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { METRICS, type MetricName } from '@synkti/core/metrics';
+import { parseExpression } from '@synkti/emulator/test/internals';
 import { type aws_cloudwatch as cloudwatch, Size, type Stack, aws_sns as sns } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { METRICS, type MetricName } from '../../../core/metrics.js';
 import {
   type MonitoringOptions,
   Scaling,
   SynktiCluster,
   type SynktiClusterProps,
   Workload,
-} from '../../../lib/index.js';
-import { parseExpression } from '../../../tools/emulator/cloudwatch/math.js';
-import { RELAY } from '../cost.js';
-import { newStack, synth, WEB } from '../synth.js';
+} from '../../../lib/index.ts';
+import { RELAY } from '../cost.ts';
+import { newStack, synth, WEB } from '../synth.ts';
 
 const DOCS = join(import.meta.dirname, '../../../docs');
 const read = (page: string): string => readFileSync(join(DOCS, page), 'utf8');

@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path';
 import { App, Duration, aws_ec2 as ec2, aws_iam as iam, Size, Stack, aws_s3 as s3 } from 'aws-cdk-lib';
-import { FileSource, SynktiCluster, Workload } from '../../../lib/index.js';
+import { FileSource, SynktiCluster, Workload } from '../../../lib/index.ts';
 
 const [image = 'public.ecr.aws/nginx/nginx:1.29', clients = image, only] = process.argv.slice(2);
 const app = new App();

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { chmodSync, existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Template } from 'aws-cdk-lib/assertions';
-import { deployed } from '../resolve.js';
+import { deployed } from '../resolve.ts';
 
 export function scriptOf(template: Template): string {
   const { Resources } = template.toJSON();

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { aws_ec2 as ec2 } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { SynktiCluster, Workload } from '../../../lib/index.js';
-import { BUCKET, isAllowed, policyOf } from '../iam.js';
-import { newStack, synth } from '../synth.js';
-import { type Boot, bootIn, scriptOf } from './boot.js';
+import { SynktiCluster, Workload } from '../../../lib/index.ts';
+import { BUCKET, isAllowed, policyOf } from '../iam.ts';
+import { newStack, synth } from '../synth.ts';
+import { type Boot, bootIn, scriptOf } from './boot.ts';
 
 const { template } = synth({
   capacity: {

@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { REDIRECT_SETTINGS } from '../../../lib/node/credentials-redirect.js';
+import { REDIRECT_SETTINGS } from '../../../lib/node/credentials-redirect.ts';
 
 it.each([
   ['both rules are set', '[ $4 = -I ]', 'SYNKTI_CREDENTIALS_PORT=947\n'],

@@ -1,14 +1,14 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { filesIn } from '@synkti/client/test/internals';
+import { readUserData } from '@synkti/rehearsal/test/internals';
 import { aws_ecr as ecr } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { type MachineOptions, SynktiCluster, Workload } from '../../../lib/index.js';
-import { filesIn } from '../../../tools/client/doctor/gather.js';
-import { readUserData } from '../../../tools/rehearsal/node/user-data.js';
-import { newStack, synth } from '../synth.js';
-import { AGENT, bootIn, scriptOf } from './boot.js';
+import { type MachineOptions, SynktiCluster, Workload } from '../../../lib/index.ts';
+import { newStack, synth } from '../synth.ts';
+import { AGENT, bootIn, scriptOf } from './boot.ts';
 
 let root = '';
 beforeEach(() => {

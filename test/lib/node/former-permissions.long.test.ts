@@ -1,10 +1,10 @@
+import { schemaOf } from '@synkti/emulator/test/internals';
 import { aws_iam as iam, aws_s3 as s3 } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { AwsSolutionsChecks } from 'cdk-nag';
 import { describe, expect, it } from 'vitest';
-import { FileSource, SynktiCluster, Workload } from '../../../lib/index.js';
-import { schemaOf } from '../../../tools/emulator/cloudformation/forms.js';
-import { newStack, synth } from '../synth.js';
+import { FileSource, SynktiCluster, Workload } from '../../../lib/index.ts';
+import { newStack, synth } from '../synth.ts';
 
 describe('the copy of the permissions', () => {
   function copyOf(prefix: string) {

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { Size } from 'aws-cdk-lib';
 import { InstanceType } from 'aws-cdk-lib/aws-ec2';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { ACCOUNT, type Call, type Context, ec2, isAllowed, policyOf, EPOCH as UID } from '../iam.js';
-import { synth } from '../synth.js';
-import { type Boot, bootIn, scriptOf } from './boot.js';
+import { ACCOUNT, type Call, type Context, ec2, isAllowed, policyOf, EPOCH as UID } from '../iam.ts';
+import { synth } from '../synth.ts';
+import { type Boot, bootIn, scriptOf } from './boot.ts';
 
 const { template } = synth({ machine: { imageSnapshots: true } });
 const script = scriptOf(template);

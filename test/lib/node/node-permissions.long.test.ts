@@ -1,9 +1,9 @@
 import { aws_ecr as ecr, aws_logs as logs, Stack, aws_s3 as s3 } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { FileSource, SynktiCluster, Workload } from '../../../lib/index.js';
-import { EXAMPLES } from '../examples.js';
-import { newApp, newStack, SUBNETS, synth, WEB } from '../synth.js';
+import { FileSource, SynktiCluster, Workload } from '../../../lib/index.ts';
+import { EXAMPLES } from '../examples.ts';
+import { newApp, newStack, SUBNETS, synth, WEB } from '../synth.ts';
 
 interface Statement {
   readonly Sid?: string;

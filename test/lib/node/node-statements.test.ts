@@ -1,7 +1,7 @@
+import { nodeStatements } from '@synkti/diagnostics/test/internals';
 import { expect, it } from 'vitest';
-import { nodeStatements } from '../../../tools/client/verify/node-statements.js';
-import { EPOCH, ec2, policyOf } from '../iam.js';
-import { SUBNETS } from '../synth.js';
+import { EPOCH, ec2, policyOf } from '../iam.ts';
+import { SUBNETS } from '../synth.ts';
 
 it('lets synkti verify-aws test exactly the statements that allow nodes to launch', () => {
   const policy = policyOf('NodePolicy');

@@ -2,9 +2,9 @@
 import { aws_ecs as ecs, aws_iam as iam, Stack, aws_s3 as s3, aws_secretsmanager as secretsmanager } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { SynktiCluster, Workload } from '../../../lib/index.js';
-import { PolicySizes, type Statement } from '../../../lib/node/policy-size.js';
-import { complaints, messages, newApp, newStack, quickly, WEB } from '../synth.js';
+import { SynktiCluster, Workload } from '../../../lib/index.ts';
+import { PolicySizes, type Statement } from '../../../lib/node/policy-size.ts';
+import { complaints, messages, newApp, newStack, quickly, WEB } from '../synth.ts';
 
 const times = <T>(length: number, make: (index: number) => T): T[] => Array.from({ length }, (_, index) => make(index));
 const longName = (index: number): string => `data-${index}-`.padEnd(63, 'x');

@@ -1,8 +1,8 @@
 import { type Stack, Tags } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { expect, it } from 'vitest';
-import { SynktiCluster } from '../../../lib/index.js';
-import { messages, newApp, newStack, quickly, WEB } from '../synth.js';
+import { SynktiCluster } from '../../../lib/index.ts';
+import { messages, newApp, newStack, quickly, WEB } from '../synth.ts';
 
 function tagged(tag: (stack: Stack, cluster: SynktiCluster) => void) {
   const { stack, vpc } = newStack(newApp());

@@ -1,8 +1,8 @@
 /** Sets the firewall rule of the agent's unit with the real iptables in a separate network namespace. */
 import { spawnSync } from 'node:child_process';
 import { expect, it } from 'vitest';
-import { Workload } from '../../../lib/index.js';
-import { createTaskUsers, taskSettings, usersOfNode } from '../../../lib/node/task-users.js';
+import { Workload } from '../../../lib/index.ts';
+import { createTaskUsers, taskSettings, usersOfNode } from '../../../lib/node/task-users.ts';
 
 const IMDS = '169.254.169.254';
 

@@ -2,13 +2,13 @@ import { createHash } from 'node:crypto';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { POWER_OFF_EXIT_CODE } from '@synkti/core/node/port';
 import { aws_ec2 as ec2, aws_ecr as ecr, aws_s3 as s3 } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { POWER_OFF_EXIT_CODE } from '../../../core/node/port.js';
-import { FileSource, SynktiCluster, type SynktiClusterProps, Workload } from '../../../lib/index.js';
-import { newStack, synth } from '../synth.js';
-import { AGENT, type Boot, bootIn, scriptOf } from './boot.js';
+import { FileSource, SynktiCluster, type SynktiClusterProps, Workload } from '../../../lib/index.ts';
+import { newStack, synth } from '../synth.ts';
+import { AGENT, type Boot, bootIn, scriptOf } from './boot.ts';
 
 const script = (props?: Partial<SynktiClusterProps>): string => scriptOf(synth(props).template);
 

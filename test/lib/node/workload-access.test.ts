@@ -1,4 +1,6 @@
 /** What the node role may do for secrets and cached images. */
+
+import { TASK_USER_AGENT } from '@synkti/core/spec/secrets';
 import {
   aws_ecr as ecr,
   aws_ecs as ecs,
@@ -8,11 +10,10 @@ import {
 } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { TASK_USER_AGENT } from '../../../core/spec/secrets.js';
-import { SynktiCluster, Workload } from '../../../lib/index.js';
-import { ACCOUNT, isAllowed, policyOf, type Statement } from '../iam.js';
-import { newStack, quickly, synth } from '../synth.js';
-import { scriptOf } from './boot.js';
+import { SynktiCluster, Workload } from '../../../lib/index.ts';
+import { ACCOUNT, isAllowed, policyOf, type Statement } from '../iam.ts';
+import { newStack, quickly, synth } from '../synth.ts';
+import { scriptOf } from './boot.ts';
 
 describe('IAM', () => {
   const { stack, vpc } = newStack();

@@ -1,7 +1,7 @@
 import { Duration, aws_ec2 as ec2, aws_elasticloadbalancingv2 as elbv2 } from 'aws-cdk-lib';
 import { describe, expect, it } from 'vitest';
-import { LoadBalancing, SynktiCluster } from '../../../lib/index.js';
-import { messages, newStack, WEB } from '../synth.js';
+import { LoadBalancing, SynktiCluster } from '../../../lib/index.ts';
+import { messages, newStack, WEB } from '../synth.ts';
 
 function behindNlb(hasGroup: boolean, protocol = elbv2.Protocol.TCP) {
   const { stack, vpc } = newStack();

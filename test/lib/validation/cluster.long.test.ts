@@ -1,3 +1,4 @@
+import { TAG } from '@synkti/core/cloud/tags';
 import {
   aws_certificatemanager as acm,
   CliCredentialsStackSynthesizer,
@@ -12,10 +13,9 @@ import {
 } from 'aws-cdk-lib';
 import { Match, Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { TAG } from '../../../core/cloud/tags.js';
-import { FileSource, LoadBalancing, SynktiCluster, Workload } from '../../../lib/index.js';
-import { messages, newApp, newStack, WEB } from '../synth.js';
-import { type Change, said } from './said.js';
+import { FileSource, LoadBalancing, SynktiCluster, Workload } from '../../../lib/index.ts';
+import { messages, newApp, newStack, WEB } from '../synth.ts';
+import { type Change, said } from './said.ts';
 
 const types = (...names: readonly string[]): ec2.InstanceType[] => names.map((name) => new ec2.InstanceType(name));
 const oneZone: Change = () => ({ subnets: { availabilityZones: ['eu-west-1a'] }, loadBalancing: LoadBalancing.none() });

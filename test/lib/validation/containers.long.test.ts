@@ -1,7 +1,7 @@
 import { Duration, aws_ec2 as ec2, aws_ecs as ecs, SecretValue, Size } from 'aws-cdk-lib';
 import { expect, it } from 'vitest';
-import { type ContainerOptions, StopWhen, Workload } from '../../../lib/index.js';
-import { messages, synth, WEB } from '../synth.js';
+import { type ContainerOptions, StopWhen, Workload } from '../../../lib/index.ts';
+import { messages, synth, WEB } from '../synth.ts';
 
 const proxy = { name: 'proxy', image: 'proxy:1' };
 const CASES: readonly (readonly [

@@ -1,8 +1,8 @@
 import { aws_ec2 as ec2, aws_ecr as ecr, aws_iam as iam, aws_logs as logs, Stack, aws_sqs as sqs } from 'aws-cdk-lib';
 import { expect, it } from 'vitest';
-import { Scaling, SynktiCluster, type SynktiClusterProps, Workload } from '../../../lib/index.js';
-import { allow } from '../../../lib/policy.js';
-import { messages, newApp, newStack, WEB } from '../synth.js';
+import { Scaling, SynktiCluster, type SynktiClusterProps, Workload } from '../../../lib/index.ts';
+import { allow } from '../../../lib/policy.ts';
+import { messages, newApp, newStack, WEB } from '../synth.ts';
 
 const IMAGE = '111122223333.dkr.ecr.eu-west-1.amazonaws.com/shop:1';
 const subnets = { subnetType: ec2.SubnetType.PRIVATE_ISOLATED };

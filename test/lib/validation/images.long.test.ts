@@ -5,8 +5,8 @@ import { CfnParameter, aws_ec2 as ec2, aws_ecr as ecr, type Stack } from 'aws-cd
 import { Template } from 'aws-cdk-lib/assertions';
 import { DockerImageAsset, Platform } from 'aws-cdk-lib/aws-ecr-assets';
 import { afterAll, describe, expect, it } from 'vitest';
-import { type CapacityOptions, type ContainerOptions, SynktiCluster, Workload } from '../../../lib/index.js';
-import { messages, newStack } from '../synth.js';
+import { type CapacityOptions, type ContainerOptions, SynktiCluster, Workload } from '../../../lib/index.ts';
+import { messages, newStack } from '../synth.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'synkti-image-'));
 writeFileSync(join(directory, 'Dockerfile'), 'FROM scratch\n');

@@ -1,7 +1,7 @@
 import { aws_ec2 as ec2 } from 'aws-cdk-lib';
 import { expect, it } from 'vitest';
-import { SynktiCluster, type SynktiClusterProps, Workload } from '../../../lib/index.js';
-import { messages, newStack, quickly, synth, WEB } from '../synth.js';
+import { SynktiCluster, type SynktiClusterProps, Workload } from '../../../lib/index.ts';
+import { messages, newStack, quickly, synth, WEB } from '../synth.ts';
 
 const types = (...names: string[]) => ({ instanceTypes: names.map((name) => new ec2.InstanceType(name)) });
 const MODEL = Workload.vllm({ model: 'Qwen/Qwen3-8B' });

@@ -11,8 +11,8 @@ import {
 } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { describe, expect, it } from 'vitest';
-import { AnswerRelay, LoadBalancing, SynktiCluster, Workload } from '../../../lib/index.js';
-import { newStack, quickly } from '../synth.js';
+import { AnswerRelay, LoadBalancing, SynktiCluster, Workload } from '../../../lib/index.ts';
+import { newStack, quickly } from '../synth.ts';
 
 const vllm = (more: object = {}) => Workload.vllm({ model: 'Qwen/Qwen3-8B', ...more });
 const openAi = (image: string, more: object = {}) => Workload.openAi({ image, gpuMemory: Size.gibibytes(20), ...more });

@@ -1,8 +1,8 @@
 /** Synthesizes a cluster with changed options, and returns its messages. */
 import { type App, type aws_ec2 as ec2, Stack } from 'aws-cdk-lib';
-import { SynktiCluster, type SynktiClusterProps } from '../../../lib/index.js';
-import { importedVpc } from '../examples.js';
-import { messages, newApp, quickly, WEB } from '../synth.js';
+import { SynktiCluster, type SynktiClusterProps } from '../../../lib/index.ts';
+import { importedVpc } from '../examples.ts';
+import { messages, newApp, quickly, WEB } from '../synth.ts';
 
 export type Change = (stack: Stack, vpc: ec2.IVpc) => Partial<SynktiClusterProps>;
 

@@ -1,7 +1,7 @@
 import { Duration } from 'aws-cdk-lib';
 import { expect, it } from 'vitest';
-import { Scaling, SynktiCluster, type SynktiClusterProps, Workload } from '../../../lib/index.js';
-import { complaints, newStack, synth, WEB } from '../synth.js';
+import { Scaling, SynktiCluster, type SynktiClusterProps, Workload } from '../../../lib/index.ts';
+import { complaints, newStack, synth, WEB } from '../synth.ts';
 
 const limits = { min: 2, max: 20 };
 const tasks = Workload.tasks({ python: '3.12' });

@@ -1,9 +1,9 @@
+import { networkOf } from '@synkti/cli/test/internals';
 import { aws_ec2 as ec2, Stack } from 'aws-cdk-lib';
 import { Template } from 'aws-cdk-lib/assertions';
 import { expect, it } from 'vitest';
-import { LoadBalancing, SynktiCluster } from '../../../lib/index.js';
-import { networkOf } from '../../../tools/cli/doctor/resources.js';
-import { messages, newApp, quickly, WEB } from '../synth.js';
+import { LoadBalancing, SynktiCluster } from '../../../lib/index.ts';
+import { messages, newApp, quickly, WEB } from '../synth.ts';
 
 it.each([
   [{ account: '111111111111', region: 'eu-west-1' }, 'dummy1a'],

@@ -1,8 +1,8 @@
 /** Apps that run with `tsx` have no type check, so these calls pass `never` where TypeScript would refuse the value. */
 import { Duration, aws_ec2 as ec2, aws_ecs as ecs, Stack } from 'aws-cdk-lib';
 import { describe, expect, it } from 'vitest';
-import { FileSource, LoadBalancing, Scaling, SynktiCluster, Workload } from '../../../lib/index.js';
-import { messages, newApp, synth, WEB } from '../synth.js';
+import { FileSource, LoadBalancing, Scaling, SynktiCluster, Workload } from '../../../lib/index.ts';
+import { messages, newApp, synth, WEB } from '../synth.ts';
 
 const container = (options: object): Workload => Workload.container({ image: 'shop:1', ...options } as never);
 

@@ -7,17 +7,17 @@
  * a node removes its index from the part.
  */
 
-import { FORMAT } from '../../../formats.js';
-import type { Result } from '../../../result.js';
-import type { ReadBy, Readers } from '../../../spec/field.js';
-import { indexesIn, rangesOf } from '../../gates/ranges.js';
-import { forMember } from '../continuation/continuation.js';
-import { BOUNDS, readBounded } from '../fields.js';
-import { type ArrayEntry, arrayKey, type OpenEntry, parseArrayKey, parseOpenKey } from '../keys.js';
-import { MAX_SPEC_TEXT } from '../parse.js';
-import { type Run, type TaskRecord, type TaskSpec, taskSpec } from '../task.js';
-import { eachOf, taskValues } from './each.js';
-import { memberId, splitMemberId } from './member-id.js';
+import { FORMAT } from '../../../formats.ts';
+import type { Result } from '../../../result.ts';
+import type { ReadBy, Readers } from '../../../spec/field.ts';
+import { indexesIn, rangesOf } from '../../gates/ranges.ts';
+import { forMember } from '../continuation/continuation.ts';
+import { BOUNDS, readBounded } from '../fields.ts';
+import { type ArrayEntry, arrayKey, type OpenEntry, parseArrayKey, parseOpenKey } from '../keys.ts';
+import { MAX_SPEC_TEXT } from '../parse.ts';
+import { type Run, type TaskRecord, type TaskSpec, taskSpec } from '../task.ts';
+import { eachOf, taskValues } from './each.ts';
+import { memberId, splitMemberId } from './member-id.ts';
 
 /** Larger parts would save requests at the submission, but each node that archives a member rewrites its whole part. */
 export const MAX_TASKS_PER_PART = 500;

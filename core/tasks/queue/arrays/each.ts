@@ -4,11 +4,11 @@
  *
  * A member's spec keeps only its own combination, because each record would otherwise repeat the values of all members.
  */
-import { type Field, Problem } from '../../../spec/field.js';
-import { VARIABLE } from '../../../spec/secrets.js';
-import { show } from '../../../text/format.js';
-import { argument, BOUNDS } from '../fields.js';
-import { splitMemberId } from './member-id.js';
+import { type Field, Problem } from '../../../spec/field.ts';
+import { VARIABLE } from '../../../spec/secrets.ts';
+import { show } from '../../../text/format.ts';
+import { argument, BOUNDS } from '../fields.ts';
+import { splitMemberId } from './member-id.ts';
 
 /** The values of each variable of a sweep. */
 export type Each = Readonly<Record<string, readonly string[]>>;

@@ -5,13 +5,13 @@
  * The details are an object beside the manifest. Without it, a restore makes a copy for each link to a file, and keeps the
  * escaped names.
  */
-import { FORMAT } from '../../../formats.js';
-import type { Result } from '../../../result.js';
-import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from '../../../spec/field.js';
-import { innerPath, readBounded, sha256 } from '../fields.js';
-import { plainName } from '../files/file-names.js';
-import { MAX_MANIFEST_TEXT } from '../parse.js';
-import { MAX_FILES } from './manifest.js';
+import { FORMAT } from '../../../formats.ts';
+import type { Result } from '../../../result.ts';
+import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from '../../../spec/field.ts';
+import { innerPath, readBounded, sha256 } from '../fields.ts';
+import { plainName } from '../files/file-names.ts';
+import { MAX_MANIFEST_TEXT } from '../parse.ts';
+import { MAX_FILES } from './manifest.ts';
 
 /** The maximum number of links to folders and to missing files in a checkpoint. */
 export const MAX_LINKS = 10_000;

@@ -1,6 +1,6 @@
 /** The part of a task's stored spec that says what its checkpoints save, and when. */
-import { type Field, optional, orNull, type ReadBy, type Readers } from '../../../spec/field.js';
-import { argument, BOUNDS, HOOK_URL, innerPath } from '../fields.js';
+import { type Field, optional, orNull, type ReadBy, type Readers } from '../../../spec/field.ts';
+import { argument, BOUNDS, HOOK_URL, innerPath } from '../fields.ts';
 
 /** `skips` names the runtimes that do not get the signal: see core/stop/known-programs.ts. */
 type Notify =

@@ -7,11 +7,11 @@
  *   number `quietSeq`, and the object at `statesKey` refers to both.
  */
 
-import type { Result } from '../../../result.js';
-import type { ReadBy, Readers } from '../../../spec/field.js';
-import { readBounded } from '../fields.js';
-import { type CheckpointRef, checkpointRef } from '../task.js';
-import { detailsKey } from './checkpoint-details.js';
+import type { Result } from '../../../result.ts';
+import type { ReadBy, Readers } from '../../../spec/field.ts';
+import { readBounded } from '../fields.ts';
+import { type CheckpointRef, checkpointRef } from '../task.ts';
+import { detailsKey } from './checkpoint-details.ts';
 
 /** Separates the numbers of quiet states from regular ones. No execution saves this many checkpoints. */
 const QUIET_OFFSET = 500_000_000;

@@ -5,14 +5,14 @@
  *     "files": [{"path": "state.bin", "mode": 420, "chunks": [[INDEX_OF_PACK, OFFSET, BYTES, SHA256]]}]
  */
 
-import { FORMAT } from '../../../formats.js';
-import { manifestText } from '../../../skew.js';
-import { type Field, optional, Problem, type ReadBy, type Readers } from '../../../spec/field.js';
-import { impliedByManifest, type WholeFile, wholeFile } from '../../../stored/tasks/manifests.js';
-import { sumOf } from '../../../sum.js';
-import { MAX_CHUNK_BYTES } from '../../chunks/boundaries.js';
-import { type Chunk, MAX_PACK_BYTES, type Pack } from '../../chunks/chunk.js';
-import { BOUNDS, fencingToken, fileMode, innerPath, PACK_KEY, sha256, TASK_KEY } from '../fields.js';
+import { FORMAT } from '../../../formats.ts';
+import { manifestText } from '../../../skew.ts';
+import { type Field, optional, Problem, type ReadBy, type Readers } from '../../../spec/field.ts';
+import { impliedByManifest, type WholeFile, wholeFile } from '../../../stored/tasks/manifests.ts';
+import { sumOf } from '../../../sum.ts';
+import { MAX_CHUNK_BYTES } from '../../chunks/boundaries.ts';
+import { type Chunk, MAX_PACK_BYTES, type Pack } from '../../chunks/chunk.ts';
+import { BOUNDS, fencingToken, fileMode, innerPath, PACK_KEY, sha256, TASK_KEY } from '../fields.ts';
 
 /** The maximum number of files in a checkpoint. */
 export const MAX_FILES = 100_000;

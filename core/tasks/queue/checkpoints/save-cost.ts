@@ -1,5 +1,5 @@
-import type { Field, ReadBy, Readers } from '../../../spec/field.js';
-import { bytes } from '../fields.js';
+import type { Field, ReadBy, Readers } from '../../../spec/field.ts';
+import { bytes } from '../fields.ts';
 
 const SAVE_COST = {
   /** The total size of the files whose metadata had changed. */

@@ -1,8 +1,8 @@
 /** Tells the user what a slow save has to do, and how to make it faster. */
 
-import { sumOf } from '../../../sum.js';
-import { countText, showBytes } from '../../../text/format.js';
-import { MIB } from '../../../units.js';
+import { sumOf } from '../../../sum.ts';
+import { countText, showBytes } from '../../../text/format.ts';
+import { MIB } from '../../../units.ts';
 
 /** The files that a save has to read. */
 export interface ChangedFiles {

@@ -1,13 +1,13 @@
 /** The report with which a node tells the reconciler that a running task's checkpoints are not being saved. */
-import { FORMAT } from '../../../formats.js';
-import type { Result } from '../../../result.js';
-import type { ReadBy, Readers } from '../../../spec/field.js';
-import { showSpan } from '../../../text/format.js';
-import { SECOND_MS } from '../../../units.js';
-import { BOUNDS, duration, readBounded, taskId } from '../fields.js';
-import { timeDigits, UNSAVED } from '../keys.js';
-import { saveProblem } from '../reports/attempt-extras.js';
-import { taskKey } from '../task.js';
+import { FORMAT } from '../../../formats.ts';
+import type { Result } from '../../../result.ts';
+import type { ReadBy, Readers } from '../../../spec/field.ts';
+import { showSpan } from '../../../text/format.ts';
+import { SECOND_MS } from '../../../units.ts';
+import { BOUNDS, duration, readBounded, taskId } from '../fields.ts';
+import { timeDigits, UNSAVED } from '../keys.ts';
+import { saveProblem } from '../reports/attempt-extras.ts';
+import { taskKey } from '../task.ts';
 
 const REPORT = {
   id: taskId,

@@ -1,6 +1,6 @@
 /** The messages of a task that the node fails to protect its result. Each ends with a way on that keeps the saved work. */
-import { pathsText } from '../files/path-list.js';
-import type { TaskSpec } from '../task.js';
+import { pathsText } from '../files/path-list.ts';
+import type { TaskSpec } from '../task.ts';
 
 /** A node does not know the flags that select its cluster, so it names no whole command. `run` prints one. */
 const continueText = ({ id }: TaskSpec): string => `continue from the last checkpoint with --continue ${id}.`;

@@ -8,9 +8,9 @@
  *
  * This file has the stored format. It cannot use the field `resume`, because a task that is done deletes that checkpoint.
  */
-import { type Field, optional, type ReadBy, type Readers } from '../../../spec/field.js';
-import { BOUNDS, duration, TASK_KEY, taskId, wallTime } from '../fields.js';
-import { REQUEST_FIELDS } from '../nodes/request-fields.js';
+import { type Field, optional, type ReadBy, type Readers } from '../../../spec/field.ts';
+import { BOUNDS, duration, TASK_KEY, taskId, wallTime } from '../fields.ts';
+import { REQUEST_FIELDS } from '../nodes/request-fields.ts';
 
 /** The most groups of sources in one spec. They take up to half of its room. */
 export const MAX_SOURCE_GROUPS = 3_000;

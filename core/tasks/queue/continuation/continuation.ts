@@ -1,8 +1,8 @@
 /** Finds the sources of continued tasks, and builds their specs. continuation-format.ts explains what they are. */
 
-import { memberId, splitMemberId } from '../arrays/member-id.js';
-import { type Run, type TaskSpec, withoutFeature } from '../task.js';
-import type { Continuation, SourceGroup } from './continuation-format.js';
+import { memberId, splitMemberId } from '../arrays/member-id.ts';
+import { type Run, type TaskSpec, withoutFeature } from '../task.ts';
+import type { Continuation, SourceGroup } from './continuation-format.ts';
 
 export interface Source extends Run {
   /** The ID of the task that began the work. Programs store absolute paths, so all tasks that follow get its paths. */

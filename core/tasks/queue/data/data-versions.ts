@@ -3,12 +3,12 @@
  * is about. An execution with checkpoints stores what it has listed beside them, and the next one takes the
  * same objects, or fails. A task of `--continue` accepts a change, with a note.
  */
-import { FORMAT } from '../../../formats.js';
-import type { Result } from '../../../result.js';
-import { type Field, optional, type ReadBy, type Readers } from '../../../spec/field.js';
-import { MIB } from '../../../units.js';
-import { BOUNDS, readBounded } from '../fields.js';
-import { pathsText } from '../files/path-list.js';
+import { FORMAT } from '../../../formats.ts';
+import type { Result } from '../../../result.ts';
+import { type Field, optional, type ReadBy, type Readers } from '../../../spec/field.ts';
+import { MIB } from '../../../units.ts';
+import { BOUNDS, readBounded } from '../fields.ts';
+import { pathsText } from '../files/path-list.ts';
 
 /** Each member of an array stores its own list. Of larger data, only the digest is compared. */
 export const MAX_NAMED_OBJECTS = 5_000;

@@ -11,12 +11,12 @@
  * A listing is written or renewed only after all of its pieces were seen to be younger than `WORKDIR_RENEWAL_MS`. The
  * reconciler can therefore tell from the age of one object whether it has to look at the pieces.
  */
-import { FORMAT } from '../../../formats.js';
-import type { Result } from '../../../result.js';
-import { type Field, optional, Problem, type ReadBy, type Readers } from '../../../spec/field.js';
-import { MIB } from '../../../units.js';
-import { bytes, innerPath, readBounded, sha256, wallTime } from '../fields.js';
-import { WORKDIRS } from '../keys.js';
+import { FORMAT } from '../../../formats.ts';
+import type { Result } from '../../../result.ts';
+import { type Field, optional, Problem, type ReadBy, type Readers } from '../../../spec/field.ts';
+import { MIB } from '../../../units.ts';
+import { bytes, innerPath, readBounded, sha256, wallTime } from '../fields.ts';
+import { WORKDIRS } from '../keys.ts';
 
 /** The maximum number of files in one entry of `data`, wherever they come from. */
 export const MAX_DATA_FILES = 100_000;

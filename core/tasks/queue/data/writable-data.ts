@@ -2,7 +2,7 @@
  * Decides which files of local data a task gets as private copies, which it can rewrite. The others are links to the node's
  * read-only copy. Nodes and submitters share the rule, so that a user learns of it before the task starts.
  */
-import { MIB } from '../../../units.js';
+import { MIB } from '../../../units.ts';
 
 /** A single task may copy this much. On a file system with reflinks, it has no limit. */
 export const SINGLE_COPY_BYTES = 4_096 * MIB;

@@ -6,7 +6,7 @@
  *     at an interruption  The node passes the task on, and then rescues them as kept files (kept-files.ts).
  *     after a crash       Only their names remain.
  */
-import type { Field, ReadBy, Readers } from '../../../spec/field.js';
+import type { Field, ReadBy, Readers } from '../../../spec/field.ts';
 
 /** A lease can list fifty executions, so each names only a few files. */
 const MAX_PATHS = 5;

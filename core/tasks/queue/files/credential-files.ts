@@ -6,8 +6,8 @@
  * found, and no content is examined.
  */
 
-import { isCredentialFile } from '../../../text/credentials.js';
-import { listPaths, type PathList } from './path-list.js';
+import { isCredentialFile } from '../../../text/credentials.ts';
+import { listPaths, type PathList } from './path-list.ts';
 
 export { isCredentialFile };
 

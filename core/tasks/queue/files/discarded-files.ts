@@ -1,6 +1,6 @@
 /** The note that names the files which a task wrote, and which no output keeps. */
-import { countText } from '../../../text/format.js';
-import { printable } from '../../../text/printable.js';
+import { countText } from '../../../text/format.ts';
+import { printable } from '../../../text/printable.ts';
 
 const PATHS_IN_TEXT = 5;
 const MAX_PATH_LENGTH = 100;

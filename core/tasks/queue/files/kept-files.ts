@@ -9,14 +9,14 @@
  * Only users read these files. No execution ever starts from them, because they may be what broke the program. Each
  * file is an object under its path in the working folder. A summary follows them.
  */
-import { FORMAT } from '../../../formats.js';
-import type { Result } from '../../../result.js';
-import { type Field, optional, type ReadBy, type Readers } from '../../../spec/field.js';
-import { MIB, MINUTE_MS, SECOND_MS } from '../../../units.js';
-import { bytes, innerPath, readBounded } from '../fields.js';
-import { checkpointRef, type TaskSpec } from '../task.js';
-import { type PathList, pathsText, readPathList } from './path-list.js';
-import { CALL_OUTCOMES } from './task-folders.js';
+import { FORMAT } from '../../../formats.ts';
+import type { Result } from '../../../result.ts';
+import { type Field, optional, type ReadBy, type Readers } from '../../../spec/field.ts';
+import { MIB, MINUTE_MS, SECOND_MS } from '../../../units.ts';
+import { bytes, innerPath, readBounded } from '../fields.ts';
+import { checkpointRef, type TaskSpec } from '../task.ts';
+import { type PathList, pathsText, readPathList } from './path-list.ts';
+import { CALL_OUTCOMES } from './task-folders.ts';
 
 /** Nobody has asked for these files, so they must not cost much storage, or hold a node for long. */
 export const MAX_KEPT_BYTES = 10 * 1_024 * MIB;

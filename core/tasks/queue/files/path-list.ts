@@ -1,7 +1,7 @@
 /** A stored list of some files of a task. Each record can have such lists, so a list has only the first paths. */
-import type { Field, ReadBy, Readers } from '../../../spec/field.js';
-import { sumOf } from '../../../sum.js';
-import { printable } from '../../../text/printable.js';
+import type { Field, ReadBy, Readers } from '../../../spec/field.ts';
+import { sumOf } from '../../../sum.ts';
+import { printable } from '../../../text/printable.ts';
 
 const MAX_PATHS = 100;
 const MAX_CHARACTERS = 4_096;

@@ -1,6 +1,6 @@
 /** The results of other tasks that `--results-from` lays over a working folder. The task has each in `data` too. */
-import { optional, type ReadBy, type Readers } from '../../../spec/field.js';
-import { innerPath, taskId, wallTime } from '../fields.js';
+import { optional, type ReadBy, type Readers } from '../../../spec/field.ts';
+import { innerPath, taskId, wallTime } from '../fields.ts';
 
 /** The checkpoint folder that `synkti run` gives to a program which names none. */
 export const PRIVATE_CHECKPOINT = '.synkti-checkpoint';

@@ -15,9 +15,9 @@
  *
  * The node adds the files of agent/tasks/output/stdout-file.ts. Checkpoints have them, but they are no results either.
  */
-import type { TaskSpec } from '../task.js';
+import type { TaskSpec } from '../task.ts';
 
-export { PRIVATE_CHECKPOINT } from './result-layers.js';
+export { PRIVATE_CHECKPOINT } from './result-layers.ts';
 
 export const OWN_FOLDER = '.synkti-run';
 export const START = `${OWN_FOLDER}/start.sh`;

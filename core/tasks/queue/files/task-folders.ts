@@ -4,8 +4,8 @@
  * A spec has an ordinary name in place of the path `.`, and requires the feature `wholeWorkdir`.
  */
 
-import type { TaskSpec } from '../task.js';
-import { isAtOrBelow } from './file-names.js';
+import type { TaskSpec } from '../task.ts';
+import { isAtOrBelow } from './file-names.ts';
 
 /** What a spec stores in place of `.`. */
 const WHOLE_WORKDIR = '(working folder)';

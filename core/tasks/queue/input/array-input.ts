@@ -1,8 +1,8 @@
 /** Reads the options that make a task an array: its indexes in the syntax of Slurm, and the variables of a sweep. */
-import { type Field, Problem } from '../../../spec/field.js';
-import { countCombinations, type Each } from '../arrays/each.js';
-import { BOUNDS } from '../fields.js';
-import { readVariableNames, readVariableValue } from './task-input.js';
+import { type Field, Problem } from '../../../spec/field.ts';
+import { countCombinations, type Each } from '../arrays/each.ts';
+import { BOUNDS } from '../fields.ts';
+import { readVariableNames, readVariableValue } from './task-input.ts';
 
 export interface ArrayInput {
   /** The indexes in ascending order. They are null for a limit alone, such as `%5`. */

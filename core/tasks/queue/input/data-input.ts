@@ -1,11 +1,11 @@
 /** Turns the paths that a user wrote in `data` into what a spec stores. */
-import type { Result } from '../../../result.js';
-import { Problem } from '../../../spec/field.js';
-import { show } from '../../../text/format.js';
-import { isLocalPath, localDataOf } from '../data/data-urls.js';
-import { isAtOrBelow } from '../files/file-names.js';
-import type { Workdir } from '../task.js';
-import type { TaskInput } from './task-options.js';
+import type { Result } from '../../../result.ts';
+import { Problem } from '../../../spec/field.ts';
+import { show } from '../../../text/format.ts';
+import { isLocalPath, localDataOf } from '../data/data-urls.ts';
+import { isAtOrBelow } from '../files/file-names.ts';
+import type { Workdir } from '../task.ts';
+import type { TaskInput } from './task-options.ts';
 
 export interface AddedData {
   readonly url: string;

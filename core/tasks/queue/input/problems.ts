@@ -1,5 +1,5 @@
 /** The problems of a task's input, and how they are worded for a file and for flags. */
-import { Problem } from '../../../spec/field.js';
+import { Problem } from '../../../spec/field.ts';
 
 /** Its message lacks the subject, which is the task, as in `has no command`. */
 export class TaskProblem extends Problem {}

@@ -3,13 +3,13 @@
  * is valid, and programs rely on it, so it gets a note and no error. Each note names a spelling that leaves no doubt.
  */
 
-import type { Field } from '../../../spec/field.js';
-import { countText, several, show } from '../../../text/format.js';
-import { showDuration } from '../../../text/values.js';
-import { HOUR_MS } from '../../../units.js';
-import { isLocalPath } from '../data/data-urls.js';
-import type { TaskInput } from './task-options.js';
-import { readDuration } from './units.js';
+import type { Field } from '../../../spec/field.ts';
+import { countText, several, show } from '../../../text/format.ts';
+import { showDuration } from '../../../text/values.ts';
+import { HOUR_MS } from '../../../units.ts';
+import { isLocalPath } from '../data/data-urls.ts';
+import type { TaskInput } from './task-options.ts';
+import { readDuration } from './units.ts';
 
 /** @param written the task as the user wrote it, and `task` is what its readers have made of that */
 export function spellingNotes(written: Field, task: TaskInput): string[] {

@@ -1,17 +1,17 @@
 /** Validates the values that users can write in a task. task-options.ts has the table of the keys. */
 
-import { Field, optional, Problem, type ReadBy, type Readers } from '../../../spec/field.js';
-import { parseSecret, SECRET_FORM, VARIABLE } from '../../../spec/secrets.js';
-import { show } from '../../../text/format.js';
-import { isObject } from '../../../text/json.js';
-import { FOREIGN_NAMES, nearest } from '../../../text/nearest.js';
-import { splitCommand, withVariables } from '../../../text/split-command.js';
-import type { WallMs } from '../../../time.js';
-import { MINUTE_MS, SECOND_MS } from '../../../units.js';
-import { isLocalPath } from '../data/data-urls.js';
-import { BOUNDS, DATA_URL, HOOK_URL, pathProblem, taskId } from '../fields.js';
-import { type CheckpointSpec, DEFAULT_STOP_TIMEOUT_MS, type TaskDeadline } from '../task.js';
-import { readDuration, readMiB, readPointInTime, sizeNote } from './units.js';
+import { Field, optional, Problem, type ReadBy, type Readers } from '../../../spec/field.ts';
+import { parseSecret, SECRET_FORM, VARIABLE } from '../../../spec/secrets.ts';
+import { show } from '../../../text/format.ts';
+import { isObject } from '../../../text/json.ts';
+import { FOREIGN_NAMES, nearest } from '../../../text/nearest.ts';
+import { splitCommand, withVariables } from '../../../text/split-command.ts';
+import type { WallMs } from '../../../time.ts';
+import { MINUTE_MS, SECOND_MS } from '../../../units.ts';
+import { isLocalPath } from '../data/data-urls.ts';
+import { BOUNDS, DATA_URL, HOOK_URL, pathProblem, taskId } from '../fields.ts';
+import { type CheckpointSpec, DEFAULT_STOP_TIMEOUT_MS, type TaskDeadline } from '../task.ts';
+import { readDuration, readMiB, readPointInTime, sizeNote } from './units.ts';
 
 /** The defaults for keys that a task leaves out. */
 export const TASK_DEFAULTS = {

@@ -1,6 +1,6 @@
 /** Recovers what `JSON.parse` loses of a task in a file: how its numbers are spelled, and which keys it repeats. */
-import { several, show } from '../../../text/format.js';
-import { isObject } from '../../../text/json.js';
+import { several, show } from '../../../text/format.ts';
+import { isObject } from '../../../text/json.ts';
 
 type Note = (text: string) => void;
 

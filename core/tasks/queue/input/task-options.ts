@@ -5,18 +5,18 @@
  * A new option needs a row in options/, a field in queue/task.ts, and the code that obeys it. docs/architecture.md has the steps.
  */
 
-import type { Field, ReadBy } from '../../../spec/field.js';
-import { storedSecrets } from '../../cluster-secrets.js';
-import { localDataOf } from '../data/data-urls.js';
-import type { Feature } from '../nodes/features.js';
-import type { TaskSpec } from '../task.js';
-import { EXECUTION_OPTIONS } from './options/execution.js';
-import { INPUT_OPTIONS } from './options/inputs.js';
-import { PROGRAM_OPTIONS } from './options/program.js';
-import type { TaskOption } from './options/row.js';
-import { asNumber, type InputContext } from './task-input.js';
+import type { Field, ReadBy } from '../../../spec/field.ts';
+import { storedSecrets } from '../../cluster-secrets.ts';
+import { localDataOf } from '../data/data-urls.ts';
+import type { Feature } from '../nodes/features.ts';
+import type { TaskSpec } from '../task.ts';
+import { EXECUTION_OPTIONS } from './options/execution.ts';
+import { INPUT_OPTIONS } from './options/inputs.ts';
+import { PROGRAM_OPTIONS } from './options/program.ts';
+import type { TaskOption } from './options/row.ts';
+import { asNumber, type InputContext } from './task-input.ts';
 
-export type { OptionFacts, TaskFlag, TaskOption } from './options/row.js';
+export type { OptionFacts, TaskFlag, TaskOption } from './options/row.ts';
 
 const OPTIONS = { ...PROGRAM_OPTIONS, ...EXECUTION_OPTIONS, ...INPUT_OPTIONS };
 

@@ -1,10 +1,10 @@
 /** Parses the sizes, durations, and points in time that users write in a task. */
-import { type Field, Problem } from '../../../spec/field.js';
-import { show } from '../../../text/format.js';
-import { durationMs } from '../../../text/values.js';
-import { type WallMs, wallMs } from '../../../time.js';
-import { DAY_MS, HOUR_MS, MIB, MINUTE_MS, SECOND_MS } from '../../../units.js';
-import { BOUNDS } from '../fields.js';
+import { type Field, Problem } from '../../../spec/field.ts';
+import { show } from '../../../text/format.ts';
+import { durationMs } from '../../../text/values.ts';
+import { type WallMs, wallMs } from '../../../time.ts';
+import { DAY_MS, HOUR_MS, MIB, MINUTE_MS, SECOND_MS } from '../../../units.ts';
+import { BOUNDS } from '../fields.ts';
 
 const SIZE = /^(\d{1,9}(?:\.\d{1,6})?) ?(([KMGT])i?B?)$/i;
 const MIB_PER_DECIMAL_UNIT: Readonly<Record<string, number>> = { MB: 1e6 / MIB, GB: 1e9 / MIB, TB: 1e12 / MIB };

@@ -2,9 +2,9 @@
  * What a node can do for the tasks that it runs. During an update and after a rollback, the spec does not tell that, so
  * each node stores a list.
  */
-import { ABILITIES } from '../../../skew.js';
-import { HOUR_MS } from '../../../units.js';
-import { LOGS } from '../keys.js';
+import { ABILITIES } from '../../../skew.ts';
+import { HOUR_MS } from '../../../units.ts';
+import { LOGS } from '../keys.ts';
 
 export type Ability = 'inspection';
 

@@ -6,7 +6,7 @@
  * All of this follows from the attempts in the lease. worker/queue/suspects.ts records the causes of their losses.
  * An attempt without a cause never counts as alone.
  */
-import type { Attempt, Lease } from '../task.js';
+import type { Attempt, Lease } from '../task.ts';
 
 /** One crash is too common without any fault of a task to give each task of that node a node of its own. */
 export const CRASHES_OF_SUSPECT = 2;

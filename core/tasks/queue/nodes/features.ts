@@ -3,7 +3,7 @@
  * names the features that it uses in `requires`, and has format 2. A node leaves the task in the queue if it does not know
  * a name, so each name stays known for as long as a stored task can have it. All other tasks have format 1.
  */
-import { type Field, Problem } from '../../../spec/field.js';
+import { type Field, Problem } from '../../../spec/field.ts';
 
 /** The features of this release, each with the first release that has it. scripts/task-options.ts adds those of new options. */
 export const FEATURES = {

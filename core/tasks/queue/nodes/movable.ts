@@ -4,12 +4,12 @@
  * node that another leaves idle, or end a task that another has protected.
  */
 
-import { sumOf } from '../../../sum.js';
-import { MINUTE_MS } from '../../../units.js';
-import { PRIVATE_CHECKPOINT } from '../files/result-layers.js';
-import { isProjectTask } from '../files/task-folders.js';
-import { committedWorkMs, resumePoint } from '../leases.js';
-import type { Lease, TaskSpec } from '../task.js';
+import { sumOf } from '../../../sum.ts';
+import { MINUTE_MS } from '../../../units.ts';
+import { PRIVATE_CHECKPOINT } from '../files/result-layers.ts';
+import { isProjectTask } from '../files/task-folders.ts';
+import { committedWorkMs, resumePoint } from '../leases.ts';
+import type { Lease, TaskSpec } from '../task.ts';
 
 /** A task that has lost this much work without ever saving any would lose it again, and so might never finish. */
 const LOST_WORK_MS = 10 * MINUTE_MS;

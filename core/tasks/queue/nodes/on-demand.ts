@@ -2,7 +2,7 @@
  * Decides whether a task may run only on On-Demand nodes. `--on-demand-after N` stores N as `onDemandAfter`, and
  * `--on-demand` stores 0. The lease of such a task counts the nodes that it has lost.
  */
-import type { Lease, TaskSpec } from '../task.js';
+import type { Lease, TaskSpec } from '../task.ts';
 
 type Flagged = Pick<TaskSpec, 'onDemandAfter'>;
 

@@ -1,10 +1,10 @@
 /** Reads what a task asks of the launch of its node, its GPU models, its disk, and On-Demand capacity, as stored and as users write it. */
 
-import { knownGpuModel } from '../../../hardware/gpu-models.js';
-import { Field, optional, type Readers } from '../../../spec/field.js';
-import { isObject } from '../../../text/json.js';
-import { TaskProblem } from '../input/problems.js';
-import { readMiB } from '../input/units.js';
+import { knownGpuModel } from '../../../hardware/gpu-models.ts';
+import { Field, optional, type Readers } from '../../../spec/field.ts';
+import { isObject } from '../../../text/json.ts';
+import { TaskProblem } from '../input/problems.ts';
+import { readMiB } from '../input/units.ts';
 
 const MAX_GPU_MODELS = 20;
 /** The largest gp3 volume. */

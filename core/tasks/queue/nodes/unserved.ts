@@ -3,9 +3,9 @@
  * reconciler terminates it in the end (fallback/terminations.ts). Once a task has lost as much work as fits into the life
  * of such a node, it waits for one whose service has started.
  */
-import type { Spec } from '../../../spec/spec.js';
-import { sumOf } from '../../../sum.js';
-import type { Lease } from '../task.js';
+import type { Spec } from '../../../spec/spec.ts';
+import { sumOf } from '../../../sum.ts';
+import type { Lease } from '../task.ts';
 
 /** Returns how long a node is kept for its tasks if its service never starts. */
 export const unservedLifeMs = ({ taskWaitMs, bootTimeoutMs }: Spec['policy']): number =>

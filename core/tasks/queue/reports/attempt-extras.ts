@@ -1,8 +1,8 @@
 /** The fields of an attempt that a lease may lack. Each decision is safe without them. */
-import { type Field, optional, type ReadBy, type Readers } from '../../../spec/field.js';
-import type { WallMs } from '../../../time.js';
-import { wallTime } from '../fields.js';
-import { readFilesAtRisk } from '../files/at-risk.js';
+import { type Field, optional, type ReadBy, type Readers } from '../../../spec/field.ts';
+import type { WallMs } from '../../../time.ts';
+import { wallTime } from '../fields.ts';
+import { readFilesAtRisk } from '../files/at-risk.ts';
 
 /** The maximum length of a lease's `saveProblem`. */
 export const MAX_SAVE_PROBLEM = 200;

@@ -1,8 +1,8 @@
 /** Names the cause of a failure that the exit code does not explain. */
 
-import { causeInLines } from '../../../stored/tasks/tails.js';
-import type { Lease } from '../task.js';
-import { type FailureCause, factsOf } from './tail-facts.js';
+import { causeInLines } from '../../../stored/tasks/tails.ts';
+import type { Lease } from '../task.ts';
+import { type FailureCause, factsOf } from './tail-facts.ts';
 
 /** A note about the checkpoint can follow the cause. */
 const LAST_LINES = 2;

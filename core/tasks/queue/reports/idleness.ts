@@ -6,14 +6,14 @@
  *
  * A node that crashes leaves its list behind, so an entry counts only while its execution holds the task's lease.
  */
-import { FORMAT } from '../../../formats.js';
-import type { Result } from '../../../result.js';
-import { optional, type ReadBy, type Readers } from '../../../spec/field.js';
-import { showSpan } from '../../../text/format.js';
-import { HOUR_MS, MIB, MINUTE_MS } from '../../../units.js';
-import { BOUNDS, fencingToken, readBounded, taskId, wallTime } from '../fields.js';
-import { LOGS, timeDigits, UNSAVED } from '../keys.js';
-import { taskKey } from '../task.js';
+import { FORMAT } from '../../../formats.ts';
+import type { Result } from '../../../result.ts';
+import { optional, type ReadBy, type Readers } from '../../../spec/field.ts';
+import { showSpan } from '../../../text/format.ts';
+import { HOUR_MS, MIB, MINUTE_MS } from '../../../units.ts';
+import { BOUNDS, fencingToken, readBounded, taskId, wallTime } from '../fields.ts';
+import { LOGS, timeDigits, UNSAVED } from '../keys.ts';
+import { taskKey } from '../task.ts';
 
 /** A task gets the warning after it has been idle for this long. */
 export const IDLE_AFTER_MS = 30 * MINUTE_MS;

@@ -2,11 +2,11 @@
  * While a task runs, its node copies the end of its log to the bucket. So users can read it without access to the node,
  * and it outlives a node that fails. The object has one line of JSON, followed by the bytes of the log.
  */
-import { FORMAT } from '../../../formats.js';
-import type { Result } from '../../../result.js';
-import type { ReadBy, Readers } from '../../../spec/field.js';
-import { MIB, SECOND_MS } from '../../../units.js';
-import { readBounded } from '../fields.js';
+import { FORMAT } from '../../../formats.ts';
+import type { Result } from '../../../result.ts';
+import type { ReadBy, Readers } from '../../../spec/field.ts';
+import { MIB, SECOND_MS } from '../../../units.ts';
+import { readBounded } from '../fields.ts';
 
 /** S3 cannot append to an object, so each copy sends up to this much again. */
 export const LIVE_LOG_BYTES = MIB / 4;

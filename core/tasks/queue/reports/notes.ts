@@ -5,9 +5,9 @@
  * A few documented lines are in the log all the same, because scripts look for them. No line may join them.
  */
 
-import { timeText } from '../../../text/format.js';
-import { printable } from '../../../text/printable.js';
-import { shellWord } from '../../../text/split-command.js';
+import { timeText } from '../../../text/format.ts';
+import { printable } from '../../../text/printable.ts';
+import { shellWord } from '../../../text/split-command.ts';
 
 /** A node writes the whole object again for each note, so the object must stay small. */
 const MAX_NOTES = 50;

@@ -1,6 +1,6 @@
 /** What a lease says about the file SYNKTI_RESULT_FILE of the execution that has completed its task. */
-import { type Field, optional, type ReadBy, type Readers } from '../../../spec/field.js';
-import { MIB } from '../../../units.js';
+import { type Field, optional, type ReadBy, type Readers } from '../../../spec/field.ts';
+import { MIB } from '../../../units.ts';
 
 /** A result of this size is in the record, so that a list of a sweep needs no request for each task. */
 export const MAX_INLINE_RESULT_BYTES = 4_096;

@@ -1,7 +1,7 @@
 /** Where the time before the start of an execution's program went. It only informs users. */
-import { type Field, optional, type ReadBy, type Readers, read } from '../../../spec/field.js';
-import { wallTime } from '../fields.js';
-import type { AttemptExtras } from './attempt-extras.js';
+import { type Field, optional, type ReadBy, type Readers, read } from '../../../spec/field.ts';
+import { wallTime } from '../fields.ts';
+import type { AttemptExtras } from './attempt-extras.ts';
 
 const span = (field: Field): number => field.integer(0, Number.MAX_SAFE_INTEGER);
 

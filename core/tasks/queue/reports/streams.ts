@@ -5,8 +5,8 @@
  *
  * All texts here are Latin-1, which has one character for each byte.
  */
-import { metadataOf } from '../metadata.js';
-import type { TaskSpec } from '../task.js';
+import { metadataOf } from '../metadata.ts';
+import type { TaskSpec } from '../task.ts';
 
 /** No UTF-8 has these bytes, and they are too many to occur in binary output by chance. */
 const MARK = '\xff\xfeskt2\xfd';

@@ -1,6 +1,6 @@
 /** What a node knows about the tail that it writes into a lease. For a tail without these facts, see stored/tasks/tails.ts. */
-import { tailHash } from '../../../skew.js';
-import { optional, type ReadBy, type Readers } from '../../../spec/field.js';
+import { tailHash } from '../../../skew.ts';
+import { optional, type ReadBy, type Readers } from '../../../spec/field.ts';
 
 /** Users see these words, also in JSON and in events. */
 export type FailureCause =
@@ -16,7 +16,7 @@ export type FailureCause =
 
 export const MAX_CHANGED_FILE = 1_000;
 
-/** What tools/client/run/node/install.py leaves in `failure.json` of the virtual environment if it fails. */
+/** What packages/node-scripts/run/install.py leaves in `failure.json` of the virtual environment if it fails. */
 export const INSTALLER_FAILURE = {
   /** With `packages` and `build`, another list of packages may work. This is absent for all other problems. */
   problem: optional((field) => field.word<'index' | 'packages' | 'build'>()),

@@ -1,6 +1,6 @@
 /** Says how much of an execution was work. Time limits, lateness, and the timeline all use this one figure. */
-import type { Attempt } from '../task.js';
-import { startTimesOf } from './start-times.js';
+import type { Attempt } from '../task.ts';
+import { startTimesOf } from './start-times.ts';
 
 /**
  * Returns the time in which the execution's program ran. That leaves out its setup, and its pauses for an outage of S3.

@@ -9,13 +9,13 @@
  * the shards and the journals that are newer than the head. So it misses nothing, however far behind the index is.
  */
 
-import { FORMAT } from '../../../formats.js';
-import type { Result } from '../../../result.js';
-import { type Field, optional, Problem, type ReadBy, type Readers } from '../../../spec/field.js';
-import { MIB, MINUTE_MS } from '../../../units.js';
-import { memberId, splitMemberId, withoutIndex } from '../arrays/member-id.js';
-import { BOUNDS, readBounded, taskId } from '../fields.js';
-import { ENDED, INDEX, timeDigits } from '../keys.js';
+import { FORMAT } from '../../../formats.ts';
+import type { Result } from '../../../result.ts';
+import { type Field, optional, Problem, type ReadBy, type Readers } from '../../../spec/field.ts';
+import { MIB, MINUTE_MS } from '../../../units.ts';
+import { memberId, splitMemberId, withoutIndex } from '../arrays/member-id.ts';
+import { BOUNDS, readBounded, taskId } from '../fields.ts';
+import { ENDED, INDEX, timeDigits } from '../keys.ts';
 
 /** This is part of the format. With a million ended tasks, a shard has about a megabyte. */
 const SHARDS = 64;

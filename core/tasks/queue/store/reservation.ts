@@ -2,14 +2,14 @@
  * A reservation says that a command is adding tasks with these IDs to the queue. The key of an open object contains the
  * time of its submission, so S3 would accept two objects for one run. aws/tasks/reserve.ts has the protocol that prevents it.
  */
-import { FORMAT } from '../../../formats.js';
-import type { Result } from '../../../result.js';
-import { optional, type ReadBy, type Readers } from '../../../spec/field.js';
-import { MIB } from '../../../units.js';
-import { parentArrayId } from '../arrays/arrays.js';
-import { withoutIndex } from '../arrays/member-id.js';
-import { readBounded, taskId } from '../fields.js';
-import type { TaskSpec } from '../task.js';
+import { FORMAT } from '../../../formats.ts';
+import type { Result } from '../../../result.ts';
+import { optional, type ReadBy, type Readers } from '../../../spec/field.ts';
+import { MIB } from '../../../units.ts';
+import { parentArrayId } from '../arrays/arrays.ts';
+import { withoutIndex } from '../arrays/member-id.ts';
+import { readBounded, taskId } from '../fields.ts';
+import type { TaskSpec } from '../task.ts';
 
 /** Each renewal sends the IDs again, and must be quick on a slow link too. */
 const MAX_IDS = 2_000;

@@ -1,6 +1,6 @@
 /** Scripts that only call the bucket, so that nodes, the client, and the reconciler can all run them. */
-import { call, conditionalUpdate, type Decision, type Script } from '../../../cloud/script.js';
-import type { StoreCall, StoredObject, StoreEntry } from '../../../cloud/store-calls.js';
+import { call, conditionalUpdate, type Decision, type Script } from '../../../cloud/script.ts';
+import type { StoreCall, StoredObject, StoreEntry } from '../../../cloud/store-calls.ts';
 
 export type StoreScript<T> = Script<T, StoreCall>;
 

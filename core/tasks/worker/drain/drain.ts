@@ -12,20 +12,20 @@
  * saves its final state and passes the task on.
  */
 
-import { mustExist } from '../../../invariant.js';
-import { type EvacuatedTask, planEvacuation, settleMsOf } from '../../../placement/evacuate.js';
-import { after, type MonoMs } from '../../../time.js';
-import { SECOND_MS } from '../../../units.js';
-import { committedWorkMs } from '../../queue/leases.js';
-import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.js';
-import { isHolder } from '../running/lease-writes.js';
-import { currentWait, isProgramActive, remainingWorkMs, stopProgram, workDoneMs } from '../running/program.js';
-import { beginSave, maySave } from '../running/saves.js';
-import type { TaskEvacuation } from '../running/task-state.js';
-import type { Drain } from '../state.js';
-import { emit, executionId, log, scheduleIfFuture } from '../step.js';
-import { offerTasks } from './handoff.js';
-import { type StopTimes, saveTimeoutMs, stopTimes, uploadBudgetMs } from './stop-times.js';
+import { mustExist } from '../../../invariant.ts';
+import { type EvacuatedTask, planEvacuation, settleMsOf } from '../../../placement/evacuate.ts';
+import { after, type MonoMs } from '../../../time.ts';
+import { SECOND_MS } from '../../../units.ts';
+import { committedWorkMs } from '../../queue/leases.ts';
+import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.ts';
+import { isHolder } from '../running/lease-writes.ts';
+import { currentWait, isProgramActive, remainingWorkMs, stopProgram, workDoneMs } from '../running/program.ts';
+import { beginSave, maySave } from '../running/saves.ts';
+import type { TaskEvacuation } from '../running/task-state.ts';
+import type { Drain } from '../state.ts';
+import { emit, executionId, log, scheduleIfFuture } from '../step.ts';
+import { offerTasks } from './handoff.ts';
+import { type StopTimes, saveTimeoutMs, stopTimes, uploadBudgetMs } from './stop-times.ts';
 
 /** The upload rate to assume before the first measurement. Even the slowest root volume is a little faster. */
 export const ASSUMED_BYTES_PER_SECOND = 100_000_000;

@@ -1,6 +1,6 @@
 /** Says which inputs of a task a successor may fetch while the task still runs on its old node: see prepare-sender.ts. */
-import { metadataOf } from '../../queue/metadata.js';
-import type { TaskSpec } from '../../queue/task.js';
+import { metadataOf } from '../../queue/metadata.ts';
+import type { TaskSpec } from '../../queue/task.ts';
 
 /**
  * Returns the task's data and working folder, without a working folder whose setup must not run early. A setup that the

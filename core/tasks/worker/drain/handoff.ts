@@ -13,27 +13,27 @@
  * announces it like a new task.
  */
 
-import { invariant, mustExist } from '../../../invariant.js';
-import { planPlacement } from '../../../placement/plan.js';
-import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
-import { MIB } from '../../../units.js';
-import { requiresOnDemand } from '../../queue/nodes/on-demand.js';
-import { awaitsService } from '../../queue/nodes/unserved.js';
-import type { Lease } from '../../queue/task.js';
-import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.js';
-import type { PeerMessage, PeerView } from '../port.js';
-import { cacheableFolders, cachedDataDigest } from '../queue/cached-data.js';
-import { callPeer, respondToPeer } from '../requests.js';
-import { beginLeaseWrite, isHolder } from '../running/lease-writes.js';
-import { changedLease, newNonce } from '../running/next-lease.js';
-import { describeAttemptEnd, isProgramActive } from '../running/program.js';
-import { hasUnsavedState, isPastUploadDeadline, saveAfterExit, uploadDeadlineMs } from '../running/saves.js';
-import { cpuOfImage } from '../running/suspend.js';
-import type { OutgoingHandoff } from '../running/task-state.js';
-import type { Drain } from '../state.js';
-import { log, scheduleIfFuture } from '../step.js';
-import { findPreparedPeer } from './prepare-sender.js';
-import { MAX_RESERVATION_MS } from './receive.js';
+import { invariant, mustExist } from '../../../invariant.ts';
+import { planPlacement } from '../../../placement/plan.ts';
+import { after, earliest, type MonoMs, NEVER } from '../../../time.ts';
+import { MIB } from '../../../units.ts';
+import { requiresOnDemand } from '../../queue/nodes/on-demand.ts';
+import { awaitsService } from '../../queue/nodes/unserved.ts';
+import type { Lease } from '../../queue/task.ts';
+import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.ts';
+import type { PeerMessage, PeerView } from '../port.ts';
+import { cacheableFolders, cachedDataDigest } from '../queue/cached-data.ts';
+import { callPeer, respondToPeer } from '../requests.ts';
+import { beginLeaseWrite, isHolder } from '../running/lease-writes.ts';
+import { changedLease, newNonce } from '../running/next-lease.ts';
+import { describeAttemptEnd, isProgramActive } from '../running/program.ts';
+import { hasUnsavedState, isPastUploadDeadline, saveAfterExit, uploadDeadlineMs } from '../running/saves.ts';
+import { cpuOfImage } from '../running/suspend.ts';
+import type { OutgoingHandoff } from '../running/task-state.ts';
+import type { Drain } from '../state.ts';
+import { log, scheduleIfFuture } from '../step.ts';
+import { findPreparedPeer } from './prepare-sender.ts';
+import { MAX_RESERVATION_MS } from './receive.ts';
 
 /** A task is offered to one peer at a time, and to no more peers once this many have refused it. */
 const MAX_REFUSALS = 3;

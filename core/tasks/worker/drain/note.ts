@@ -3,14 +3,14 @@
  * or have a bug.
  */
 
-import type { Result } from '../../../result.js';
-import { type Field, orNull, Problem } from '../../../spec/field.js';
-import { withExtras } from '../../../stored/tasks/repeated-key.js';
-import { HOUR_MS } from '../../../units.js';
-import { BOUNDS, readBounded, TASK_KEY } from '../../queue/fields.js';
-import { MAX_RECORD_TEXT } from '../../queue/parse.js';
-import { checkpointRef, lease, taskKey, taskSpec } from '../../queue/task.js';
-import type { PeerMessage } from '../port.js';
+import type { Result } from '../../../result.ts';
+import { type Field, orNull, Problem } from '../../../spec/field.ts';
+import { withExtras } from '../../../stored/tasks/repeated-key.ts';
+import { HOUR_MS } from '../../../units.ts';
+import { BOUNDS, readBounded, TASK_KEY } from '../../queue/fields.ts';
+import { MAX_RECORD_TEXT } from '../../queue/parse.ts';
+import { checkpointRef, lease, taskKey, taskSpec } from '../../queue/task.ts';
+import type { PeerMessage } from '../port.ts';
 
 /** This limit is far below the frame size of gossip streams. */
 const MAX_MESSAGE_CHARS = MAX_RECORD_TEXT + 10_000;

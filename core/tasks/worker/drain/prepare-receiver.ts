@@ -7,15 +7,15 @@
  * node keep waiting, and this node then tries again for as long as it is asked.
  */
 
-import { after } from '../../../time.js';
-import { type TaskSpec, taskKey } from '../../queue/task.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import type { IndexOutage, PeerMessage, WorkerEvent } from '../port.js';
-import { addCachedData, cacheableFolders } from '../queue/cached-data.js';
-import { acceptsTasks, couldRun, fits, freeResources } from '../resources.js';
-import type { Preparation } from '../state.js';
-import { emit, log, scheduleIfFuture } from '../step.js';
-import { preparableInputs } from './early-inputs.js';
+import { after } from '../../../time.ts';
+import { type TaskSpec, taskKey } from '../../queue/task.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import type { IndexOutage, PeerMessage, WorkerEvent } from '../port.ts';
+import { addCachedData, cacheableFolders } from '../queue/cached-data.ts';
+import { acceptsTasks, couldRun, fits, freeResources } from '../resources.ts';
+import type { Preparation } from '../state.ts';
+import { emit, log, scheduleIfFuture } from '../step.ts';
+import { preparableInputs } from './early-inputs.ts';
 
 const MAX_PREPARATIONS = 64;
 /** A preparation ends after this many renewal intervals without a request. */

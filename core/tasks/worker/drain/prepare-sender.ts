@@ -7,16 +7,16 @@
  * does. A package index that is down prolongs the wait. Every other failure ends it, including silence.
  */
 
-import { after, NEVER } from '../../../time.js';
-import type { ReadonlyState, ReadonlyTask, Writable } from '../access.js';
-import type { IndexOutage, PeerMessage, PeerView } from '../port.js';
-import { callPeer } from '../requests.js';
-import { isHolder } from '../running/lease-writes.js';
-import { maySave } from '../running/saves.js';
-import type { OutgoingPreparation } from '../running/task-state.js';
-import { log, scheduleIfFuture } from '../step.js';
-import { isWorthPreparing } from './early-inputs.js';
-import { INDEX_OUTAGE_REASONS } from './prepare-receiver.js';
+import { after, NEVER } from '../../../time.ts';
+import type { ReadonlyState, ReadonlyTask, Writable } from '../access.ts';
+import type { IndexOutage, PeerMessage, PeerView } from '../port.ts';
+import { callPeer } from '../requests.ts';
+import { isHolder } from '../running/lease-writes.ts';
+import { maySave } from '../running/saves.ts';
+import type { OutgoingPreparation } from '../running/task-state.ts';
+import { log, scheduleIfFuture } from '../step.ts';
+import { isWorthPreparing } from './early-inputs.ts';
+import { INDEX_OUTAGE_REASONS } from './prepare-receiver.ts';
 
 /** The node gives up on a successor after this many requests in a row without a response. */
 const MAX_UNANSWERED = 3;

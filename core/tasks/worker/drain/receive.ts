@@ -11,26 +11,26 @@
  *     anything else                     The task has gone elsewhere, so this node stops its program.
  */
 
-import type { StoredObject } from '../../../cloud/store-calls.js';
-import { invariant } from '../../../invariant.js';
-import { after, type MonoMs } from '../../../time.js';
-import { MINUTE_MS } from '../../../units.js';
-import { leaseKey } from '../../queue/keys.js';
-import { parseLease } from '../../queue/parse.js';
-import { type Lease, taskKey } from '../../queue/task.js';
-import type { ReadonlyState, Writable, WritableTask } from '../access.js';
-import type { PeerMessage } from '../port.js';
-import { keepsRoomForDeadline } from '../queue/at-risk.js';
-import { addTask } from '../queue/claim.js';
-import { claimStatus } from '../queue/observed.js';
-import { callPeer, callStore, hasPendingRequest } from '../requests.js';
-import { acceptsTasks, fits, freeResources, selectDevices } from '../resources.js';
-import { adoptLease, beginLeaseWrite, markLost, namesThisExecution } from '../running/lease-writes.js';
-import { claimedLease } from '../running/next-lease.js';
-import { isProgramActive, removeTask, startProgram, stopProgram } from '../running/program.js';
-import type { IncomingHandoff } from '../running/task-state.js';
-import { log, scheduleIfFuture } from '../step.js';
-import { S3_CLOCK_RESOLUTION_MS } from '../timings.js';
+import type { StoredObject } from '../../../cloud/store-calls.ts';
+import { invariant } from '../../../invariant.ts';
+import { after, type MonoMs } from '../../../time.ts';
+import { MINUTE_MS } from '../../../units.ts';
+import { leaseKey } from '../../queue/keys.ts';
+import { parseLease } from '../../queue/parse.ts';
+import { type Lease, taskKey } from '../../queue/task.ts';
+import type { ReadonlyState, Writable, WritableTask } from '../access.ts';
+import type { PeerMessage } from '../port.ts';
+import { keepsRoomForDeadline } from '../queue/at-risk.ts';
+import { addTask } from '../queue/claim.ts';
+import { claimStatus } from '../queue/observed.ts';
+import { callPeer, callStore, hasPendingRequest } from '../requests.ts';
+import { acceptsTasks, fits, freeResources, selectDevices } from '../resources.ts';
+import { adoptLease, beginLeaseWrite, markLost, namesThisExecution } from '../running/lease-writes.ts';
+import { claimedLease } from '../running/next-lease.ts';
+import { isProgramActive, removeTask, startProgram, stopProgram } from '../running/program.ts';
+import type { IncomingHandoff } from '../running/task-state.ts';
+import { log, scheduleIfFuture } from '../step.ts';
+import { S3_CLOCK_RESOLUTION_MS } from '../timings.ts';
 
 const MAX_RESERVATIONS = 64;
 /** The longest reservation. If the sender takes longer than this, its `take` is refused. */

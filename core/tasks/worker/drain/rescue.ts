@@ -3,15 +3,15 @@
  * begins when the lease is released, so it delays neither the checkpoint nor the next execution. Only the node waits for it.
  */
 
-import { after, earliest } from '../../../time.js';
-import { KEPT_SUMMARY_MS, MAX_KEEP_MS } from '../../queue/files/kept-files.js';
-import { hasAutomaticCheckpoints, mayLeaveFiles, unsavedOutputOf } from '../../queue/files/task-folders.js';
-import type { ReadonlyTask, Writable } from '../access.js';
-import type { ExecutionId } from '../port.js';
-import { uploadDeadlineMs } from '../running/saves.js';
-import type { Drain, Rescue } from '../state.js';
-import { emit, executionId, scheduleIfFuture } from '../step.js';
-import { needsBandwidth } from './handoff.js';
+import { after, earliest } from '../../../time.ts';
+import { KEPT_SUMMARY_MS, MAX_KEEP_MS } from '../../queue/files/kept-files.ts';
+import { hasAutomaticCheckpoints, mayLeaveFiles, unsavedOutputOf } from '../../queue/files/task-folders.ts';
+import type { ReadonlyTask, Writable } from '../access.ts';
+import type { ExecutionId } from '../port.ts';
+import { uploadDeadlineMs } from '../running/saves.ts';
+import type { Drain, Rescue } from '../state.ts';
+import { emit, executionId, scheduleIfFuture } from '../step.ts';
+import { needsBandwidth } from './handoff.ts';
 
 /** A larger rescue waits for the checkpoints of the node's other tasks. */
 const SMALL_BYTES = 50_000_000;

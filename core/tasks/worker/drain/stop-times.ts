@@ -6,8 +6,8 @@
  * The computed times are upper limits. A checkpoint marker ends the wait for SIGTERM early, and the program's exit ends
  * both waits.
  */
-import { HOUR_MS, MINUTE_MS } from '../../../units.js';
-import { DEFAULT_STOP_TIMEOUT_MS } from '../../queue/task.js';
+import { HOUR_MS, MINUTE_MS } from '../../../units.ts';
+import { DEFAULT_STOP_TIMEOUT_MS } from '../../queue/task.ts';
 
 /** How long tasks have to stop and upload their state in a drain that has no deadline. */
 export const MAX_STOP_MS = HOUR_MS;

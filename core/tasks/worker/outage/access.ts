@@ -3,14 +3,14 @@
  * takes no task from a peer that lacks S3 too, until that peer has had time to renew its leases.
  */
 
-import type { StoreCall, StoreOutcome } from '../../../cloud/store-calls.js';
-import { after, type MonoMs, NEVER } from '../../../time.js';
-import { LEASES } from '../../queue/keys.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { callStore, hasPendingRequest } from '../requests.js';
-import { hasValidLease, isHolder } from '../running/lease-writes.js';
-import { log, scheduleIfFuture } from '../step.js';
-import { lossDelayMs, outageRetryMs, recoveryGraceMs } from './outage-timings.js';
+import type { StoreCall, StoreOutcome } from '../../../cloud/store-calls.ts';
+import { after, type MonoMs, NEVER } from '../../../time.ts';
+import { LEASES } from '../../queue/keys.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { callStore, hasPendingRequest } from '../requests.ts';
+import { hasValidLease, isHolder } from '../running/lease-writes.ts';
+import { log, scheduleIfFuture } from '../step.ts';
+import { lossDelayMs, outageRetryMs, recoveryGraceMs } from './outage-timings.ts';
 
 /** This write asks whether a claim could succeed. It changes nothing, because no object has that key or that ETag. */
 const PROBE = { op: 'put', key: `${LEASES}_probe`, body: '', etag: `"${'0'.repeat(32)}"` } as const;

@@ -8,13 +8,13 @@
  * has nobody to ask, and its outage counts as shared.
  */
 
-import type { NodeView } from '../../../cloud/calls.js';
-import { after, type MonoMs } from '../../../time.js';
-import { HOUR_MS, SECOND_MS } from '../../../units.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import type { PeerView } from '../port.js';
-import { emit, scheduleIfFuture } from '../step.js';
-import { outageRetryMs, recoveryGraceMs } from './outage-timings.js';
+import type { NodeView } from '../../../cloud/calls.ts';
+import { after, type MonoMs } from '../../../time.ts';
+import { HOUR_MS, SECOND_MS } from '../../../units.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import type { PeerView } from '../port.ts';
+import { emit, scheduleIfFuture } from '../step.ts';
+import { outageRetryMs, recoveryGraceMs } from './outage-timings.ts';
 
 /** A vanished peer is forgotten after this time. Otherwise each node that ever crashed would count while EC2 is down. */
 const MISSING_MS = HOUR_MS;

@@ -1,5 +1,5 @@
 /** What a worker knows about an outage of S3. running/outlast.ts explains the protocol. */
-import type { MonoMs } from '../../../time.js';
+import type { MonoMs } from '../../../time.ts';
 
 export interface Outage {
   /** The requests that have failed since S3 last worked, or null if there are none. */

@@ -1,7 +1,7 @@
 /** The times that apply to an outage of S3. Most of them shrink with a short lease. */
 
-import { MINUTE_MS, SECOND_MS } from '../../../units.js';
-import type { ReadonlyState } from '../access.js';
+import { MINUTE_MS, SECOND_MS } from '../../../units.ts';
+import type { ReadonlyState } from '../access.ts';
 
 /** How long a node waits for S3 to return. This is ten minutes, and a margin for noticing that it has. */
 export const MAX_OUTAGE_MS = 11 * MINUTE_MS;

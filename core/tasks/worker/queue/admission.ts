@@ -2,10 +2,10 @@
  * Connects the worker to the safety check in core/safety. The worker claims a task only if the cluster can finish it
  * or, where the policy requires that, evacuate it.
  */
-import { admit, poolName, type SafeNode, type SafetyView } from '../../../safety/check.js';
-import { sumOf } from '../../../sum.js';
-import { type TaskSpec, taskKey } from '../../queue/task.js';
-import type { Admission, Capacity, WorkerIdentity } from '../state.js';
+import { admit, poolName, type SafeNode, type SafetyView } from '../../../safety/check.ts';
+import { sumOf } from '../../../sum.ts';
+import { type TaskSpec, taskKey } from '../../queue/task.ts';
+import type { Admission, Capacity, WorkerIdentity } from '../state.ts';
 
 /**
  * @param getView returns the cluster as this node knows it, or null if it is still unknown. The view's data about this

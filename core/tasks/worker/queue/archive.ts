@@ -12,14 +12,14 @@
  * is idempotent. Two nodes can archive the same task, so readers of the journals use a task's last record.
  */
 
-import type { CloudError } from '../../../cloud/calls.js';
-import type { StoreCall, StoredObject, StoreListing, StoreOutcome } from '../../../cloud/store-calls.js';
-import { invariant, mustExist } from '../../../invariant.js';
-import { after, type MonoMs } from '../../../time.js';
-import { readGatesOf } from '../../gates/advance.js';
-import { listingsInGate } from '../../gates/decide.js';
-import { specAt } from '../../gates/gate.js';
-import { recordLine, withoutMembers } from '../../queue/arrays/arrays.js';
+import type { CloudError } from '../../../cloud/calls.ts';
+import type { StoreCall, StoredObject, StoreListing, StoreOutcome } from '../../../cloud/store-calls.ts';
+import { invariant, mustExist } from '../../../invariant.ts';
+import { after, type MonoMs } from '../../../time.ts';
+import { readGatesOf } from '../../gates/advance.ts';
+import { listingsInGate } from '../../gates/decide.ts';
+import { specAt } from '../../gates/gate.ts';
+import { recordLine, withoutMembers } from '../../queue/arrays/arrays.ts';
 import {
   CHECKPOINTS,
   checkpointPrefix,
@@ -28,10 +28,10 @@ import {
   leaseKey,
   openKey,
   parseArrayKey,
-} from '../../queue/keys.js';
-import { keepsCheckpoints } from '../../queue/leases.js';
-import { parseLease } from '../../queue/parse.js';
-import type { StoreScript } from '../../queue/store/store-script.js';
+} from '../../queue/keys.ts';
+import { keepsCheckpoints } from '../../queue/leases.ts';
+import { parseLease } from '../../queue/parse.ts';
+import type { StoreScript } from '../../queue/store/store-script.ts';
 import {
   EXECUTION_VARIABLE,
   type Lease,
@@ -40,16 +40,16 @@ import {
   type TaskRecord,
   type TaskSpec,
   taskKey,
-} from '../../queue/task.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { callStore } from '../requests.js';
-import { runScript } from '../run-script.js';
-import type { ArchiveItem, ArchiveStage } from '../state.js';
-import { log, scheduleIfFuture } from '../step.js';
-import { orphanGraceMs, retryDelayMs } from '../timings.js';
-import { isInGate, noteEnding } from './gates.js';
-import { noteRunTime } from './oversized.js';
-import { isWatcher } from './ranking.js';
+} from '../../queue/task.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { callStore } from '../requests.ts';
+import { runScript } from '../run-script.ts';
+import type { ArchiveItem, ArchiveStage } from '../state.ts';
+import { log, scheduleIfFuture } from '../step.ts';
+import { orphanGraceMs, retryDelayMs } from '../timings.ts';
+import { isInGate, noteEnding } from './gates.ts';
+import { noteRunTime } from './oversized.ts';
+import { isWatcher } from './ranking.ts';
 
 const STAGES: readonly ArchiveStage[] = ['failed', 'journal', 'open', 'checkpoints', 'lease'];
 const MAX_BATCH_TASKS = 100;

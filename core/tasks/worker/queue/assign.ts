@@ -4,19 +4,19 @@
  * to a node form its line, in queue order. If a task waits too long in another node's line, this node may steal it.
  */
 
-import { MAX_PLANNED_TASKS } from '../../../scaling/demand.js';
-import { after, type MonoMs, NEVER } from '../../../time.js';
-import { SECOND_MS } from '../../../units.js';
-import type { OpenEntry } from '../../queue/keys.js';
-import { taskKey } from '../../queue/task.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { freeResources } from '../resources.js';
-import { followUpsIn } from './follow-up.js';
-import { claimStatus, isForOtherNodes } from './observed.js';
-import type { ClaimCandidate } from './queue-state.js';
-import { assignedNode, rankingNodes, rankOf } from './ranking.js';
-import { isStarvingAtRank } from './starvation.js';
-import { takeUnclaimedSubmissions } from './submissions.js';
+import { MAX_PLANNED_TASKS } from '../../../scaling/demand.ts';
+import { after, type MonoMs, NEVER } from '../../../time.ts';
+import { SECOND_MS } from '../../../units.ts';
+import type { OpenEntry } from '../../queue/keys.ts';
+import { taskKey } from '../../queue/task.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { freeResources } from '../resources.ts';
+import { followUpsIn } from './follow-up.ts';
+import { claimStatus, isForOtherNodes } from './observed.ts';
+import type { ClaimCandidate } from './queue-state.ts';
+import { assignedNode, rankingNodes, rankOf } from './ranking.ts';
+import { isStarvingAtRank } from './starvation.ts';
+import { takeUnclaimedSubmissions } from './submissions.ts';
 
 /** The maximum number of tasks from other nodes' lines that become candidates in one poll. */
 const MAX_STOLEN_TASKS = 32;

@@ -7,18 +7,18 @@
  * gossip. Only then, or on a new On-Demand node, does a worker read all waiting tasks before it claims one.
  */
 
-import { MAX_PLANNED_TASKS } from '../../../scaling/demand.js';
-import { sizesHolding } from '../../../sizes/node-sizes.js';
-import { NEVER } from '../../../time.js';
-import { MINUTE_MS } from '../../../units.js';
-import { taskNeed } from '../../need.js';
-import type { OpenEntry } from '../../queue/keys.js';
-import { type TaskSpec, taskKey } from '../../queue/task.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { couldRun, isOnDemandNode } from '../resources.js';
-import { isAtRiskWhileWaiting } from './deadline-policy.js';
-import { findSpec, observedLease } from './observed.js';
-import type { ClaimCandidate } from './queue-state.js';
+import { MAX_PLANNED_TASKS } from '../../../scaling/demand.ts';
+import { sizesHolding } from '../../../sizes/node-sizes.ts';
+import { NEVER } from '../../../time.ts';
+import { MINUTE_MS } from '../../../units.ts';
+import { taskNeed } from '../../need.ts';
+import type { OpenEntry } from '../../queue/keys.ts';
+import { type TaskSpec, taskKey } from '../../queue/task.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { couldRun, isOnDemandNode } from '../resources.ts';
+import { isAtRiskWhileWaiting } from './deadline-policy.ts';
+import { findSpec, observedLease } from './observed.ts';
+import type { ClaimCandidate } from './queue-state.ts';
 
 /** Without a search, a large queue must not cost a look at each task in each selection. */
 const UNSEARCHED_TASKS = 64;

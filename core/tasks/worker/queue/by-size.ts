@@ -6,17 +6,17 @@
  * rarely compete.
  */
 
-import type { Resources } from '../../../hardware/resources.js';
-import { hash32, mix32 } from '../../../rng.js';
-import { rarity, shareOf } from '../../../sizes/fit.js';
-import { NEVER } from '../../../time.js';
-import { taskKey } from '../../queue/task.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { totalResources } from '../resources.js';
-import { waitingNeed } from './lost-holder.js';
-import { claimStatus, findSpec, isForOtherNodes, observedLease } from './observed.js';
-import type { ClaimCandidate } from './queue-state.js';
-import { fitsOnEmptyNode } from './starvation.js';
+import type { Resources } from '../../../hardware/resources.ts';
+import { hash32, mix32 } from '../../../rng.ts';
+import { rarity, shareOf } from '../../../sizes/fit.ts';
+import { NEVER } from '../../../time.ts';
+import { taskKey } from '../../queue/task.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { totalResources } from '../resources.ts';
+import { waitingNeed } from './lost-holder.ts';
+import { claimStatus, findSpec, isForOtherNodes, observedLease } from './observed.ts';
+import type { ClaimCandidate } from './queue-state.ts';
+import { fitsOnEmptyNode } from './starvation.ts';
 
 /** How many tasks from the lines of other nodes a node considers, apart from those that it could never run. */
 const MAX_FOREIGN_TASKS = 200;

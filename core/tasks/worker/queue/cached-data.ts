@@ -2,8 +2,8 @@
  * Tracks which task data is in a node's cache, so that tasks can go to nodes that need not download it. Nodes describe
  * their caches with short digests, which are small enough for gossip.
  */
-import { hash32 } from '../../../rng.js';
-import type { TaskSpec } from '../../queue/task.js';
+import { hash32 } from '../../../rng.ts';
+import type { TaskSpec } from '../../queue/task.ts';
 
 /** A node reports only this many digests, the most recently used ones, to limit the size of its gossip record. */
 export const MAX_CACHED_DATA = 8;

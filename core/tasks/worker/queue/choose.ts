@@ -7,18 +7,18 @@
  * node may hold back resources for it: see starvation.ts.
  */
 
-import type { StoredObject } from '../../../cloud/store-calls.js';
-import { failure, type Result } from '../../../result.js';
-import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
-import { leaseKey, type OpenEntry } from '../../queue/keys.js';
-import { countConsecutiveLosses, MAX_LOST } from '../../queue/leases.js';
-import { isCulprit, isSuspect } from '../../queue/nodes/crashes.js';
-import { requiresOnDemand } from '../../queue/nodes/on-demand.js';
-import { awaitsService } from '../../queue/nodes/unserved.js';
-import { parseLease, parseTaskSpec } from '../../queue/parse.js';
-import { type Lease, type Run, type TaskSpec, taskKey } from '../../queue/task.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { callStore } from '../requests.js';
+import type { StoredObject } from '../../../cloud/store-calls.ts';
+import { failure, type Result } from '../../../result.ts';
+import { after, earliest, type MonoMs, NEVER } from '../../../time.ts';
+import { leaseKey, type OpenEntry } from '../../queue/keys.ts';
+import { countConsecutiveLosses, MAX_LOST } from '../../queue/leases.ts';
+import { isCulprit, isSuspect } from '../../queue/nodes/crashes.ts';
+import { requiresOnDemand } from '../../queue/nodes/on-demand.ts';
+import { awaitsService } from '../../queue/nodes/unserved.ts';
+import { parseLease, parseTaskSpec } from '../../queue/parse.ts';
+import { type Lease, type Run, type TaskSpec, taskKey } from '../../queue/task.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { callStore } from '../requests.ts';
 import {
   acceptsTasks,
   type FreeResources,
@@ -29,20 +29,20 @@ import {
   looksAtQueue,
   occupyingTasks,
   subtractTask,
-} from '../resources.js';
-import { canSuspend } from '../running/suspend.js';
-import { log, scheduleIfFuture } from '../step.js';
-import { archiveTask } from './archive.js';
-import { awaitsTaskAtRisk, findTasksAtRisk, withTasksAtRisk } from './at-risk.js';
-import { orderBySize } from './by-size.js';
-import { cacheableFolders, cachedDataShare } from './cached-data.js';
-import { claimTask, failUnrecoverableTask, freeSuspect } from './claim.js';
-import { isHolderLost } from './lost-holder.js';
-import { claimStatus, findSpec, forgetQueuedTask, recordObservedLease, selectAgainBy } from './observed.js';
-import { withoutBlockingTasks } from './oversized.js';
-import { KEYS_PER_PAGE, type ObservedLease, type QueueView } from './queue-state.js';
-import { fitsBeside, fitsOnEmptyNode } from './starvation.js';
-import { withLossCauses } from './suspects.js';
+} from '../resources.ts';
+import { canSuspend } from '../running/suspend.ts';
+import { log, scheduleIfFuture } from '../step.ts';
+import { archiveTask } from './archive.ts';
+import { awaitsTaskAtRisk, findTasksAtRisk, withTasksAtRisk } from './at-risk.ts';
+import { orderBySize } from './by-size.ts';
+import { cacheableFolders, cachedDataShare } from './cached-data.ts';
+import { claimTask, failUnrecoverableTask, freeSuspect } from './claim.ts';
+import { isHolderLost } from './lost-holder.ts';
+import { claimStatus, findSpec, forgetQueuedTask, recordObservedLease, selectAgainBy } from './observed.ts';
+import { withoutBlockingTasks } from './oversized.ts';
+import { KEYS_PER_PAGE, type ObservedLease, type QueueView } from './queue-state.ts';
+import { fitsBeside, fitsOnEmptyNode } from './starvation.ts';
+import { withLossCauses } from './suspects.ts';
 
 /** If tasks need data, the worker considers this many more of them than it has slots, to find some with cached data. */
 const LOOKAHEAD = 4;

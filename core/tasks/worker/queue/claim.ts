@@ -19,28 +19,28 @@
  * each claim of such a task, the open check reads the gate instead, which forgets the task before its lease is deleted.
  */
 
-import type { StoreOutcome } from '../../../cloud/store-calls.js';
-import { invariant } from '../../../invariant.js';
-import { after, type MonoMs, NEVER } from '../../../time.js';
-import { stateInGate } from '../../gates/decide.js';
-import { parseGate } from '../../gates/gate.js';
-import { isOpenIn } from '../../queue/arrays/arrays.js';
-import { leaseKey, openKey } from '../../queue/keys.js';
-import { crashesOf, isCulprit, isSuspect } from '../../queue/nodes/crashes.js';
-import { type Lease, type TaskSpec, taskKey } from '../../queue/task.js';
-import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.js';
-import { callStore } from '../requests.js';
-import { freeResources, isEmptyNode, selectDevices } from '../resources.js';
-import { beginLeaseWrite, emptyLeaseState, UNKNOWN_ETAG } from '../running/lease-writes.js';
-import { claimedLease, freedLease, unrecoverableLease } from '../running/next-lease.js';
-import type { IncomingHandoff, LostLease, OpenCheck, OwnedTask } from '../running/task-state.js';
-import { log, scheduleIfFuture } from '../step.js';
-import { retryDelayMs } from '../timings.js';
-import { removeRevivedTask } from './archive.js';
-import { isLaunchedFor } from './at-risk.js';
-import { forgetQueuedTask, lastSeenOpenMs, leaseAgeMs, recordObservedLease } from './observed.js';
-import type { ObservedLease } from './queue-state.js';
-import { blameCulprit } from './suspects.js';
+import type { StoreOutcome } from '../../../cloud/store-calls.ts';
+import { invariant } from '../../../invariant.ts';
+import { after, type MonoMs, NEVER } from '../../../time.ts';
+import { stateInGate } from '../../gates/decide.ts';
+import { parseGate } from '../../gates/gate.ts';
+import { isOpenIn } from '../../queue/arrays/arrays.ts';
+import { leaseKey, openKey } from '../../queue/keys.ts';
+import { crashesOf, isCulprit, isSuspect } from '../../queue/nodes/crashes.ts';
+import { type Lease, type TaskSpec, taskKey } from '../../queue/task.ts';
+import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.ts';
+import { callStore } from '../requests.ts';
+import { freeResources, isEmptyNode, selectDevices } from '../resources.ts';
+import { beginLeaseWrite, emptyLeaseState, UNKNOWN_ETAG } from '../running/lease-writes.ts';
+import { claimedLease, freedLease, unrecoverableLease } from '../running/next-lease.ts';
+import type { IncomingHandoff, LostLease, OpenCheck, OwnedTask } from '../running/task-state.ts';
+import { log, scheduleIfFuture } from '../step.ts';
+import { retryDelayMs } from '../timings.ts';
+import { removeRevivedTask } from './archive.ts';
+import { isLaunchedFor } from './at-risk.ts';
+import { forgetQueuedTask, lastSeenOpenMs, leaseAgeMs, recordObservedLease } from './observed.ts';
+import type { ObservedLease } from './queue-state.ts';
+import { blameCulprit } from './suspects.ts';
 
 /** Adds a task to this node. It occupies resources from now on, although the node does not hold its lease yet. */
 export function addTask(

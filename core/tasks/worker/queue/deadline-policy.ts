@@ -1,13 +1,13 @@
 /** Asks the policy of a task's deadline (core/deadline) how much it is in a hurry. */
 
-import { adaptive, PlanCache } from '../../../deadline/adaptive.js';
-import { type DeadlinePolicy, IDLE, type Placement } from '../../../deadline/policy.js';
-import { uniformProgress } from '../../../deadline/rules.js';
-import { deadlineView } from '../../deadline-view.js';
-import { committedWorkMs } from '../../queue/leases.js';
-import { type TaskSpec, taskKey } from '../../queue/task.js';
-import type { Writable } from '../access.js';
-import { observedLease } from './observed.js';
+import { adaptive, PlanCache } from '../../../deadline/adaptive.ts';
+import { type DeadlinePolicy, IDLE, type Placement } from '../../../deadline/policy.ts';
+import { uniformProgress } from '../../../deadline/rules.ts';
+import { deadlineView } from '../../deadline-view.ts';
+import { committedWorkMs } from '../../queue/leases.ts';
+import { type TaskSpec, taskKey } from '../../queue/task.ts';
+import type { Writable } from '../access.ts';
+import { observedLease } from './observed.ts';
 
 /** The maximum number of tasks whose policies one node keeps. Any further task gets a new policy for each decision. */
 const MAX_POLICIES = 256;

@@ -4,12 +4,12 @@
  * node never does this, and neither does one that has other work or a long queue to list.
  */
 
-import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
-import { withoutIndex } from '../../queue/arrays/member-id.js';
-import { CALL_OUTCOMES } from '../../queue/files/task-folders.js';
-import type { OpenEntry } from '../../queue/keys.js';
-import type { TaskSpec } from '../../queue/task.js';
-import type { ReadonlyState, Writable } from '../access.js';
+import { after, earliest, type MonoMs, NEVER } from '../../../time.ts';
+import { withoutIndex } from '../../queue/arrays/member-id.ts';
+import { CALL_OUTCOMES } from '../../queue/files/task-folders.ts';
+import type { OpenEntry } from '../../queue/keys.ts';
+import type { TaskSpec } from '../../queue/task.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
 
 /** A short queue has one page of open tasks, and one of leases. */
 const MAX_PAGES = 2;

@@ -3,23 +3,23 @@
  * them. One pass runs at a time, and covers all endings so far. If the node fails first, the reconciler catches up.
  */
 
-import { randomBetween } from '../../../rng.js';
-import { after, type MonoMs } from '../../../time.js';
-import { type Advance, advanceGates, listGates } from '../../gates/advance.js';
-import { type Ending, indexEndings, mayAffect } from '../../gates/decide.js';
-import { endingsToTell, type ProgressOptions } from '../../gates/progress.js';
-import { SUBMITTED } from '../../queue/keys.js';
-import type { StoreScript } from '../../queue/store/store-script.js';
-import { type TaskRecord, taskKey } from '../../queue/task.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { announceTask } from '../publish.js';
-import { callStore, hasPendingRequest } from '../requests.js';
-import { acceptsTasks, freeResources, hasSpareCapacity } from '../resources.js';
-import { runScript } from '../run-script.js';
-import { newNonce } from '../running/next-lease.js';
-import type { GateUpdates } from '../state.js';
-import { log, scheduleIfFuture } from '../step.js';
-import { retryDelayMs } from '../timings.js';
+import { randomBetween } from '../../../rng.ts';
+import { after, type MonoMs } from '../../../time.ts';
+import { type Advance, advanceGates, listGates } from '../../gates/advance.ts';
+import { type Ending, indexEndings, mayAffect } from '../../gates/decide.ts';
+import { endingsToTell, type ProgressOptions } from '../../gates/progress.ts';
+import { SUBMITTED } from '../../queue/keys.ts';
+import type { StoreScript } from '../../queue/store/store-script.ts';
+import { type TaskRecord, taskKey } from '../../queue/task.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { announceTask } from '../publish.ts';
+import { callStore, hasPendingRequest } from '../requests.ts';
+import { acceptsTasks, freeResources, hasSpareCapacity } from '../resources.ts';
+import { runScript } from '../run-script.ts';
+import { newNonce } from '../running/next-lease.ts';
+import type { GateUpdates } from '../state.ts';
+import { log, scheduleIfFuture } from '../step.ts';
+import { retryDelayMs } from '../timings.ts';
 
 export const emptyGateUpdates = (nowMs: MonoMs): GateUpdates => ({
   endings: new Map(),

@@ -1,9 +1,9 @@
 /** Tells a lost node from one that has only failed to reach S3, for `--on-demand-after`: see queue/nodes/on-demand.ts. */
 
-import type { Resources } from '../../../hardware/resources.js';
-import { currentNeed } from '../../need.js';
-import type { Lease, TaskSpec } from '../../queue/task.js';
-import type { ReadonlyState } from '../access.js';
+import type { Resources } from '../../../hardware/resources.ts';
+import { currentNeed } from '../../need.ts';
+import type { Lease, TaskSpec } from '../../queue/task.ts';
+import type { ReadonlyState } from '../access.ts';
 
 /**
  * True if the holder of this expired or free lease has gone, or is going, without freeing it. A holder that stays in the

@@ -7,20 +7,20 @@
  * listing, the ETag has changed, and a claim fails.
  */
 
-import { after, earliest, type MonoMs, monoMs } from '../../../time.js';
-import { arrayMemberSpec } from '../../queue/arrays/arrays.js';
-import type { OpenEntry } from '../../queue/keys.js';
-import { countConsecutiveLosses, MAX_LOST } from '../../queue/leases.js';
-import { runsAlone } from '../../queue/nodes/crashes.js';
-import { type Lease, taskKey } from '../../queue/task.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { renewalWaitMs } from '../outage/access.js';
-import { couldRun } from '../resources.js';
-import { cpuWaitMs } from '../running/suspend.js';
-import { scheduleIfFuture } from '../step.js';
-import { failureBackoffMs, S3_CLOCK_RESOLUTION_MS } from '../timings.js';
-import { waitingNeed } from './lost-holder.js';
-import type { ObservedLease, ObservedSpec, QueuePoll, QueueView } from './queue-state.js';
+import { after, earliest, type MonoMs, monoMs } from '../../../time.ts';
+import { arrayMemberSpec } from '../../queue/arrays/arrays.ts';
+import type { OpenEntry } from '../../queue/keys.ts';
+import { countConsecutiveLosses, MAX_LOST } from '../../queue/leases.ts';
+import { runsAlone } from '../../queue/nodes/crashes.ts';
+import { type Lease, taskKey } from '../../queue/task.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { renewalWaitMs } from '../outage/access.ts';
+import { couldRun } from '../resources.ts';
+import { cpuWaitMs } from '../running/suspend.ts';
+import { scheduleIfFuture } from '../step.ts';
+import { failureBackoffMs, S3_CLOCK_RESOLUTION_MS } from '../timings.ts';
+import { waitingNeed } from './lost-holder.ts';
+import type { ObservedLease, ObservedSpec, QueuePoll, QueueView } from './queue-state.ts';
 
 /**
  * - unclaimed: the task has no lease yet.

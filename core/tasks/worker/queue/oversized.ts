@@ -5,19 +5,19 @@
  * A large node that is well used also holds such a task back, for the few seconds in which a smaller peer can claim it.
  */
 
-import type { Need } from '../../../scaling/demand.js';
-import { fitInOne } from '../../../scaling/oversized.js';
-import { holds } from '../../../sizes/fit.js';
-import { needsGpu } from '../../../sizes/gpus.js';
-import { after } from '../../../time.js';
-import { SECOND_MS } from '../../../units.js';
-import { plannedNeed, taskNeed } from '../../need.js';
-import { withoutIndex } from '../../queue/arrays/member-id.js';
-import { type TaskRecord, type TaskSpec, taskKey } from '../../queue/task.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import type { PeerView } from '../port.js';
-import { type FreeResources, fits, subtractTask } from '../resources.js';
-import { selectAgainBy } from './observed.js';
+import type { Need } from '../../../scaling/demand.ts';
+import { fitInOne } from '../../../scaling/oversized.ts';
+import { holds } from '../../../sizes/fit.ts';
+import { needsGpu } from '../../../sizes/gpus.ts';
+import { after } from '../../../time.ts';
+import { SECOND_MS } from '../../../units.ts';
+import { plannedNeed, taskNeed } from '../../need.ts';
+import { withoutIndex } from '../../queue/arrays/member-id.ts';
+import { type TaskRecord, type TaskSpec, taskKey } from '../../queue/task.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import type { PeerView } from '../port.ts';
+import { type FreeResources, fits, subtractTask } from '../resources.ts';
+import { selectAgainBy } from './observed.ts';
 
 /** The number of arrays whose times a node remembers. */
 const MAX_ARRAYS = 100;

@@ -8,13 +8,13 @@
  * therefore leads to a full poll.
  */
 
-import { after, earliest, type MonoMs } from '../../../time.js';
-import { MINUTE_MS, SECOND_MS } from '../../../units.js';
-import { LEASES, OPEN, type OpenEntry, parseArrayKey, timeDigits } from '../../queue/keys.js';
-import { taskKey } from '../../queue/task.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import type { News, QueuePoll } from './queue-state.js';
-import { isWatcher } from './ranking.js';
+import { after, earliest, type MonoMs } from '../../../time.ts';
+import { MINUTE_MS, SECOND_MS } from '../../../units.ts';
+import { LEASES, OPEN, type OpenEntry, parseArrayKey, timeDigits } from '../../queue/keys.ts';
+import { taskKey } from '../../queue/task.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import type { News, QueuePoll } from './queue-state.ts';
+import { isWatcher } from './ranking.ts';
 
 /** A partial poll needs about this many pages itself. */
 const MAX_PAGES_OF_SMALL_QUEUE = 2;

@@ -10,23 +10,23 @@
  * most polls look only at the new tasks: see partial-poll.ts.
  */
 
-import type { CloudError } from '../../../cloud/calls.js';
-import type { StoreListing, StoreOutcome } from '../../../cloud/store-calls.js';
-import { invariant } from '../../../invariant.js';
-import { randomBetween } from '../../../rng.js';
-import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
-import { coversTask, expandOpenKey, mostMembers, parseArrayPart } from '../../queue/arrays/arrays.js';
-import { type ArrayEntry, LEASES, OPEN, parseArrayKey, parseLeaseKey, parseOpenKey } from '../../queue/keys.js';
-import { isApparentlyFree } from '../../queue/leases.js';
-import { taskKey } from '../../queue/task.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { callStore, hasPendingRequest } from '../requests.js';
-import { acceptsTasks, freeResources, looksAtQueue } from '../resources.js';
-import { log, scheduleIfFuture } from '../step.js';
-import { orphanGraceMs, retryDelayMs, S3_CLOCK_RESOLUTION_MS } from '../timings.js';
-import { assignTasks } from './assign.js';
-import { nextFollowUpPollMs } from './follow-up.js';
-import { claimStatus, leaseAgeMs, replaceLeases, withoutDuplicates } from './observed.js';
+import type { CloudError } from '../../../cloud/calls.ts';
+import type { StoreListing, StoreOutcome } from '../../../cloud/store-calls.ts';
+import { invariant } from '../../../invariant.ts';
+import { randomBetween } from '../../../rng.ts';
+import { after, earliest, type MonoMs, NEVER } from '../../../time.ts';
+import { coversTask, expandOpenKey, mostMembers, parseArrayPart } from '../../queue/arrays/arrays.ts';
+import { type ArrayEntry, LEASES, OPEN, parseArrayKey, parseLeaseKey, parseOpenKey } from '../../queue/keys.ts';
+import { isApparentlyFree } from '../../queue/leases.ts';
+import { taskKey } from '../../queue/task.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { callStore, hasPendingRequest } from '../requests.ts';
+import { acceptsTasks, freeResources, looksAtQueue } from '../resources.ts';
+import { log, scheduleIfFuture } from '../step.ts';
+import { orphanGraceMs, retryDelayMs, S3_CLOCK_RESOLUTION_MS } from '../timings.ts';
+import { assignTasks } from './assign.ts';
+import { nextFollowUpPollMs } from './follow-up.ts';
+import { claimStatus, leaseAgeMs, replaceLeases, withoutDuplicates } from './observed.ts';
 import {
   allowPartialPolls,
   cursorAfter,
@@ -35,9 +35,9 @@ import {
   leasePrefixes,
   newsToFind,
   requireFullPoll,
-} from './partial-poll.js';
-import { KEYS_PER_PAGE, type ListedPart, type ObservedLease, type QueuePoll, type QueueView } from './queue-state.js';
-import { isWatcher } from './ranking.js';
+} from './partial-poll.ts';
+import { KEYS_PER_PAGE, type ListedPart, type ObservedLease, type QueuePoll, type QueueView } from './queue-state.ts';
+import { isWatcher } from './ranking.ts';
 
 /** The maximum number of pages in one listing of the open tasks or of the leases. */
 const MAX_PAGES = 100;

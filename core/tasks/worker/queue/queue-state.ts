@@ -1,11 +1,11 @@
 /** What a node knows about the task queue in S3. poll.ts refreshes this view, and choose.ts claims tasks from it. */
 
-import type { Resources } from '../../../hardware/resources.js';
-import type { TaskDemand } from '../../../scaling/demand.js';
-import type { MonoMs, WallMs } from '../../../time.js';
-import type { ArrayPart } from '../../queue/arrays/arrays.js';
-import type { ArrayEntry, OpenEntry } from '../../queue/keys.js';
-import type { Attempt, Lease, TaskSpec } from '../../queue/task.js';
+import type { Resources } from '../../../hardware/resources.ts';
+import type { TaskDemand } from '../../../scaling/demand.ts';
+import type { MonoMs, WallMs } from '../../../time.ts';
+import type { ArrayPart } from '../../queue/arrays/arrays.ts';
+import type { ArrayEntry, OpenEntry } from '../../queue/keys.ts';
+import type { Attempt, Lease, TaskSpec } from '../../queue/task.ts';
 
 export const KEYS_PER_PAGE = 1_000;
 

@@ -3,8 +3,8 @@
  * talking to each other. Each poll ranks thousands of tasks, so the weights use only integer operations.
  */
 
-import { hash32, mix32 } from '../../../rng.js';
-import type { ReadonlyState } from '../access.js';
+import { hash32, mix32 } from '../../../rng.ts';
+import type { ReadonlyState } from '../access.ts';
 
 export interface HashedNode {
   readonly id: string;

@@ -9,12 +9,12 @@
  * Tasks that are older or more urgent, and tasks that arrive by handoff, are never delayed.
  */
 
-import { fits as fitsResources, subtract } from '../../../hardware/resources.js';
-import { exclusivePart } from '../../../sizes/fit.js';
-import { taskNeed } from '../../need.js';
-import type { TaskSpec } from '../../queue/task.js';
-import type { ReadonlyState } from '../access.js';
-import { couldRun, type FreeResources, fits, selectDevices, subtractTask } from '../resources.js';
+import { fits as fitsResources, subtract } from '../../../hardware/resources.ts';
+import { exclusivePart } from '../../../sizes/fit.ts';
+import { taskNeed } from '../../need.ts';
+import type { TaskSpec } from '../../queue/task.ts';
+import type { ReadonlyState } from '../access.ts';
+import { couldRun, type FreeResources, fits, selectDevices, subtractTask } from '../resources.ts';
 
 /** Checks whether the node with this rank treats a task as starving. The task's assigned node has rank 0. */
 export const isStarvingAtRank = (rank: number, firstInLineMs: number, starvationMs: number): boolean =>

@@ -6,16 +6,16 @@
  * The regular polls continue, because the write can fail.
  */
 
-import type { StoreOutcome } from '../../../cloud/store-calls.js';
-import { after, earliest, type MonoMs, NEVER } from '../../../time.js';
-import { type OpenEntry, SUBMITTED } from '../../queue/keys.js';
-import { taskKey } from '../../queue/task.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { callStore } from '../requests.js';
-import { acceptsTasks, freeResources, hasSpareCapacity, isEmptyNode } from '../resources.js';
-import { scheduleIfFuture } from '../step.js';
-import type { SubmissionWatch } from './queue-state.js';
-import { hashNode, rankOf } from './ranking.js';
+import type { StoreOutcome } from '../../../cloud/store-calls.ts';
+import { after, earliest, type MonoMs, NEVER } from '../../../time.ts';
+import { type OpenEntry, SUBMITTED } from '../../queue/keys.ts';
+import { taskKey } from '../../queue/task.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { callStore } from '../requests.ts';
+import { acceptsTasks, freeResources, hasSpareCapacity, isEmptyNode } from '../resources.ts';
+import { scheduleIfFuture } from '../step.ts';
+import type { SubmissionWatch } from './queue-state.ts';
+import { hashNode, rankOf } from './ranking.ts';
 
 /** Gossip rounds the free memory, and nodes of one size differ slightly. A task reserves more than this by default. */
 const SAME_MEMORY_MIB = 256;

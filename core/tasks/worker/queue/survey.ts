@@ -3,25 +3,25 @@
  * each poll, that node's worker reads the specs that it does not know yet, and the leases whose holders may have changed.
  */
 
-import type { Resources } from '../../../hardware/resources.js';
-import { MAX_PLANNED_TASKS, type Need, type PlacedTask, type TaskDemand } from '../../../scaling/demand.js';
-import { after, earliest } from '../../../time.js';
-import { MINUTE_MS, SECOND_MS } from '../../../units.js';
-import { currentNeed, taskNeed } from '../../need.js';
-import type { OpenEntry } from '../../queue/keys.js';
-import { isSuspect, runsAlone } from '../../queue/nodes/crashes.js';
-import { isMovable } from '../../queue/nodes/movable.js';
-import { type Lease, type TaskSpec, taskKey } from '../../queue/task.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { acceptsTasks, couldRun, isAloneHere, totalResources } from '../resources.js';
-import { canSuspend } from '../running/suspend.js';
-import { scheduleIfFuture } from '../step.js';
-import { readLease, readSpec } from './choose.js';
-import { isUrgentWhileWaiting } from './deadline-policy.js';
-import { waitingNeed } from './lost-holder.js';
-import { claimStatus, findSpec, observedLease } from './observed.js';
-import { needOf } from './oversized.js';
-import type { TaskPlacement } from './queue-state.js';
+import type { Resources } from '../../../hardware/resources.ts';
+import { MAX_PLANNED_TASKS, type Need, type PlacedTask, type TaskDemand } from '../../../scaling/demand.ts';
+import { after, earliest } from '../../../time.ts';
+import { MINUTE_MS, SECOND_MS } from '../../../units.ts';
+import { currentNeed, taskNeed } from '../../need.ts';
+import type { OpenEntry } from '../../queue/keys.ts';
+import { isSuspect, runsAlone } from '../../queue/nodes/crashes.ts';
+import { isMovable } from '../../queue/nodes/movable.ts';
+import { type Lease, type TaskSpec, taskKey } from '../../queue/task.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { acceptsTasks, couldRun, isAloneHere, totalResources } from '../resources.ts';
+import { canSuspend } from '../running/suspend.ts';
+import { scheduleIfFuture } from '../step.ts';
+import { readLease, readSpec } from './choose.ts';
+import { isUrgentWhileWaiting } from './deadline-policy.ts';
+import { waitingNeed } from './lost-holder.ts';
+import { claimStatus, findSpec, observedLease } from './observed.ts';
+import { needOf } from './oversized.ts';
+import type { TaskPlacement } from './queue-state.ts';
 
 /** A lease is read again after this many times `pollMs`, in case its task has moved between two polls. */
 const POLLS_PER_READ = 10;

@@ -5,16 +5,16 @@
  * does not answer, or has forgotten the instance, the cause stays unknown, and accuses no task either.
  */
 
-import type { NodeView } from '../../../cloud/calls.js';
-import { isReclaimed, reportsFailure } from '../../../slots/nodes.js';
-import { after } from '../../../time.js';
-import { SECOND_MS } from '../../../units.js';
-import { crashesOf } from '../../queue/nodes/crashes.js';
-import type { Attempt, Lease } from '../../queue/task.js';
-import type { ReadonlyState, Writable } from '../access.js';
-import { emit } from '../step.js';
-import { leaseAgeMs, selectAgainBy } from './observed.js';
-import type { ObservedLease } from './queue-state.js';
+import type { NodeView } from '../../../cloud/calls.ts';
+import { isReclaimed, reportsFailure } from '../../../slots/nodes.ts';
+import { after } from '../../../time.ts';
+import { SECOND_MS } from '../../../units.ts';
+import { crashesOf } from '../../queue/nodes/crashes.ts';
+import type { Attempt, Lease } from '../../queue/task.ts';
+import type { ReadonlyState, Writable } from '../access.ts';
+import { emit } from '../step.ts';
+import { leaseAgeMs, selectAgainBy } from './observed.ts';
+import type { ObservedLease } from './queue-state.ts';
 
 type LossCause = Attempt['lossCause'];
 

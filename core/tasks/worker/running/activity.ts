@@ -7,9 +7,9 @@
  * A deadlock need not be quiet: the ranks of NCCL spin while they wait for each other, and nvidia-smi then shows 100%
  * (https://github.com/NVIDIA/nccl/issues/968). So a program that has a rhythm of output or saves is also judged by that alone.
  */
-import type { MonoMs, WallMs } from '../../../time.js';
-import { MINUTE_MS } from '../../../units.js';
-import { IDLE_AFTER_MS, type Idleness } from '../../queue/reports/idleness.js';
+import type { MonoMs, WallMs } from '../../../time.ts';
+import { MINUTE_MS } from '../../../units.ts';
+import { IDLE_AFTER_MS, type Idleness } from '../../queue/reports/idleness.ts';
 
 /** What the host has seen of a setup or a program since its previous sample. */
 export interface ActivitySample {

@@ -5,27 +5,27 @@
  * is done, has failed for good, or is free for another attempt.
  */
 
-import { invariant, mustExist } from '../../../invariant.js';
-import { showSpan } from '../../../text/format.js';
-import { after } from '../../../time.js';
-import { missingToolAdvice } from '../../missing-tool.js';
-import { isQuietState } from '../../queue/checkpoints/checkpoint-states.js';
-import { hasFoldersToKeep } from '../../queue/files/kept-files.js';
-import { listUnchanged } from '../../queue/files/unchanged-files.js';
-import { outputPrefix } from '../../queue/keys.js';
-import { isEmptyOutput, keepsCheckpoints, withLine } from '../../queue/leases.js';
-import { describeTail, type FailureCause } from '../../queue/reports/tail-facts.js';
-import type { CheckpointRef, Lease } from '../../queue/task.js';
-import type { ReadonlyTask, Writable, WritableTask } from '../access.js';
-import type { WorkerEvent } from '../port.js';
-import { emit, executionId, log } from '../step.js';
-import { keepFiles } from './keep-files.js';
-import { beginLeaseWrite } from './lease-writes.js';
-import { changedLease, type LeaseChange } from './next-lease.js';
-import { describeAttemptEnd, executionOutcome } from './program.js';
-import { hasConsistentState, isPastUploadDeadline, MAX_SAVE_MS, mayFallBack, saveAfterExit } from './saves.js';
-import { EARLY_FAILURE_MS, hasFreeRestart, startsOver } from './suspend.js';
-import type { ProgramExit } from './task-state.js';
+import { invariant, mustExist } from '../../../invariant.ts';
+import { showSpan } from '../../../text/format.ts';
+import { after } from '../../../time.ts';
+import { missingToolAdvice } from '../../missing-tool.ts';
+import { isQuietState } from '../../queue/checkpoints/checkpoint-states.ts';
+import { hasFoldersToKeep } from '../../queue/files/kept-files.ts';
+import { listUnchanged } from '../../queue/files/unchanged-files.ts';
+import { outputPrefix } from '../../queue/keys.ts';
+import { isEmptyOutput, keepsCheckpoints, withLine } from '../../queue/leases.ts';
+import { describeTail, type FailureCause } from '../../queue/reports/tail-facts.ts';
+import type { CheckpointRef, Lease } from '../../queue/task.ts';
+import type { ReadonlyTask, Writable, WritableTask } from '../access.ts';
+import type { WorkerEvent } from '../port.ts';
+import { emit, executionId, log } from '../step.ts';
+import { keepFiles } from './keep-files.ts';
+import { beginLeaseWrite } from './lease-writes.ts';
+import { changedLease, type LeaseChange } from './next-lease.ts';
+import { describeAttemptEnd, executionOutcome } from './program.ts';
+import { hasConsistentState, isPastUploadDeadline, MAX_SAVE_MS, mayFallBack, saveAfterExit } from './saves.ts';
+import { EARLY_FAILURE_MS, hasFreeRestart, startsOver } from './suspend.ts';
+import type { ProgramExit } from './task-state.ts';
 
 const OLDER_STATE_NOTE =
   'The task failed soon after it resumed from a checkpoint without a marker, which may be incomplete. Its next execution starts from the older state in which the folder was quiet.';

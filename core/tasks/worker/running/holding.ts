@@ -21,32 +21,32 @@
  * `if (scheduleIfFuture(state, time)) return` means "not before that time, and wake me then".
  */
 
-import type { StoreOutcome } from '../../../cloud/store-calls.js';
-import { invariant, mustExist } from '../../../invariant.js';
-import { after, type MonoMs } from '../../../time.js';
-import { logKey } from '../../queue/keys.js';
-import { isFullTail, resumePoint } from '../../queue/leases.js';
-import type { Lease } from '../../queue/task.js';
-import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.js';
-import { abortLeaseTransfer, handleLeaseTransferred, settleInterruptedTask } from '../drain/handoff.js';
-import { reconcileIncomingHandoff } from '../drain/receive.js';
-import { beginRescue } from '../drain/rescue.js';
-import { announceTask } from '../publish.js';
-import { archiveTask } from '../queue/archive.js';
-import { handleClaimLost, handleClaimWon, reconcileOpenCheck } from '../queue/claim.js';
-import { expectFollowUp } from '../queue/follow-up.js';
-import { recordObservedLease } from '../queue/observed.js';
-import { emit, executionId, log, scheduleIfFuture } from '../step.js';
-import { settleEndedTask } from './ending.js';
-import { keepAfterCancel } from './keep-files.js';
-import { advanceLeaseWrite, beginLeaseWrite, hasValidLease, isHolder, retryLeaseWriteIfDue } from './lease-writes.js';
-import { changedLease, type LeaseChange, withOwnAttempt } from './next-lease.js';
-import { beginWait, endWaitIfRenewed, mayWaitForS3 } from './outlast.js';
-import { currentWait, executionOutcome, isProgramActive, removeTask, startProgram, stopProgram } from './program.js';
-import { pruneIfCommitted, reconcileSaves } from './saves.js';
-import type { LostLease } from './task-state.js';
-import { reconcileTimeLimit } from './time-limit.js';
-import { reconcileUnsaved } from './unsaved.js';
+import type { StoreOutcome } from '../../../cloud/store-calls.ts';
+import { invariant, mustExist } from '../../../invariant.ts';
+import { after, type MonoMs } from '../../../time.ts';
+import { logKey } from '../../queue/keys.ts';
+import { isFullTail, resumePoint } from '../../queue/leases.ts';
+import type { Lease } from '../../queue/task.ts';
+import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.ts';
+import { abortLeaseTransfer, handleLeaseTransferred, settleInterruptedTask } from '../drain/handoff.ts';
+import { reconcileIncomingHandoff } from '../drain/receive.ts';
+import { beginRescue } from '../drain/rescue.ts';
+import { announceTask } from '../publish.ts';
+import { archiveTask } from '../queue/archive.ts';
+import { handleClaimLost, handleClaimWon, reconcileOpenCheck } from '../queue/claim.ts';
+import { expectFollowUp } from '../queue/follow-up.ts';
+import { recordObservedLease } from '../queue/observed.ts';
+import { emit, executionId, log, scheduleIfFuture } from '../step.ts';
+import { settleEndedTask } from './ending.ts';
+import { keepAfterCancel } from './keep-files.ts';
+import { advanceLeaseWrite, beginLeaseWrite, hasValidLease, isHolder, retryLeaseWriteIfDue } from './lease-writes.ts';
+import { changedLease, type LeaseChange, withOwnAttempt } from './next-lease.ts';
+import { beginWait, endWaitIfRenewed, mayWaitForS3 } from './outlast.ts';
+import { currentWait, executionOutcome, isProgramActive, removeTask, startProgram, stopProgram } from './program.ts';
+import { pruneIfCommitted, reconcileSaves } from './saves.ts';
+import type { LostLease } from './task-state.ts';
+import { reconcileTimeLimit } from './time-limit.ts';
+import { reconcileUnsaved } from './unsaved.ts';
 
 /** How often a lease is renewed within its duration. Renewing early leaves time to retry before it expires. */
 const RENEWALS_PER_LEASE = 3;

@@ -1,9 +1,9 @@
 /** Tells the user about the tasks that activity.ts finds idle: in their notes, and in the objects of queue/reports/idleness.ts. */
 
-import { timeText } from '../../../text/format.js';
-import { after, NEVER } from '../../../time.js';
-import { MINUTE_MS, SECOND_MS } from '../../../units.js';
-import { parentArrayId } from '../../queue/arrays/arrays.js';
+import { timeText } from '../../../text/format.ts';
+import { after, NEVER } from '../../../time.ts';
+import { MINUTE_MS, SECOND_MS } from '../../../units.ts';
+import { parentArrayId } from '../../queue/arrays/arrays.ts';
 import {
   IDLE_LISTS,
   type IdleExecution,
@@ -13,12 +13,12 @@ import {
   RENEW_IDLE_LIST_MS,
   writeIdleList,
   writeIdleReport,
-} from '../../queue/reports/idleness.js';
-import type { ReadonlyTask, Writable, WritableTask } from '../access.js';
-import { callStore } from '../requests.js';
-import { emit, executionId, log, scheduleIfFuture } from '../step.js';
-import { type ActivitySample, idlenessOf, withSample } from './activity.js';
-import type { IdleWatch } from './task-state.js';
+} from '../../queue/reports/idleness.ts';
+import type { ReadonlyTask, Writable, WritableTask } from '../access.ts';
+import { callStore } from '../requests.ts';
+import { emit, executionId, log, scheduleIfFuture } from '../step.ts';
+import { type ActivitySample, idlenessOf, withSample } from './activity.ts';
+import type { IdleWatch } from './task-state.ts';
 
 /** A program that wakes up once an hour is idle again and again. Only this many warnings of a kind get a note and an event. */
 const MAX_ANNOUNCED = 3;

@@ -1,12 +1,12 @@
 /** Lets the host upload the files of a task that no output has: see queue/files/kept-files.ts. */
 
-import { after, earliest, type MonoMs } from '../../../time.js';
-import { SECOND_MS } from '../../../units.js';
-import { KEPT_SUMMARY_MS, MAX_KEEP_MS } from '../../queue/files/kept-files.js';
-import type { ReadonlyState, Writable, WritableTask } from '../access.js';
-import { isAfterSuccess, type KeepReason } from '../port.js';
-import { emit, executionId, scheduleIfFuture } from '../step.js';
-import { isPastUploadDeadline, reconcileSaves, saveAfterExit, uploadDeadlineMs } from './saves.js';
+import { after, earliest, type MonoMs } from '../../../time.ts';
+import { SECOND_MS } from '../../../units.ts';
+import { KEPT_SUMMARY_MS, MAX_KEEP_MS } from '../../queue/files/kept-files.ts';
+import type { ReadonlyState, Writable, WritableTask } from '../access.ts';
+import { isAfterSuccess, type KeepReason } from '../port.ts';
+import { emit, executionId, scheduleIfFuture } from '../step.ts';
+import { isPastUploadDeadline, reconcileSaves, saveAfterExit, uploadDeadlineMs } from './saves.ts';
 
 /** In a drain, the checkpoints of the other tasks need the network more than the remains of a failure do. */
 const FAILURE_IN_DRAIN_MS = 10 * SECOND_MS;

@@ -12,20 +12,20 @@
  * date the object earlier than that, so no other node sees the lease expire before this node does.
  */
 
-import type { CloudError } from '../../../cloud/calls.js';
-import type { StoredObject, StoreOutcome } from '../../../cloud/store-calls.js';
-import { invariant } from '../../../invariant.js';
-import { after, monoMs, NEVER } from '../../../time.js';
-import { leaseKey } from '../../queue/keys.js';
-import { leaseEndMs, serializeLease } from '../../queue/leases.js';
-import { parseLease } from '../../queue/parse.js';
-import type { Lease } from '../../queue/task.js';
-import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.js';
-import { outageRetryMs } from '../outage/outage-timings.js';
-import { callStore } from '../requests.js';
-import { log, scheduleIfFuture } from '../step.js';
-import { retryDelayMs } from '../timings.js';
-import type { LeaseState, LeaseWrite, LostLease, WriteReason } from './task-state.js';
+import type { CloudError } from '../../../cloud/calls.ts';
+import type { StoredObject, StoreOutcome } from '../../../cloud/store-calls.ts';
+import { invariant } from '../../../invariant.ts';
+import { after, monoMs, NEVER } from '../../../time.ts';
+import { leaseKey } from '../../queue/keys.ts';
+import { leaseEndMs, serializeLease } from '../../queue/leases.ts';
+import { parseLease } from '../../queue/parse.ts';
+import type { Lease } from '../../queue/task.ts';
+import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.ts';
+import { outageRetryMs } from '../outage/outage-timings.ts';
+import { callStore } from '../requests.ts';
+import { log, scheduleIfFuture } from '../step.ts';
+import { retryDelayMs } from '../timings.ts';
+import type { LeaseState, LeaseWrite, LostLease, WriteReason } from './task-state.ts';
 
 /** Stands in for the ETag of an object that has not been read. No real object has this ETag. */
 export const UNKNOWN_ETAG = 'not read';

@@ -1,13 +1,13 @@
 /** Tells the user that the last state of an ended program stays unsaved, why, and how much work that costs. */
 
-import { type SaveProblem, slowSave } from '../../queue/checkpoints/slow-save.js';
-import { lostWorkText } from '../../queue/checkpoints/unsaved.js';
-import { logKey } from '../../queue/keys.js';
-import { committedWorkMs, withLine } from '../../queue/leases.js';
-import { MAX_SAVE_PROBLEM } from '../../queue/reports/attempt-extras.js';
-import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.js';
-import { emit, executionId } from '../step.js';
-import { executionOutcome, workDoneMs } from './program.js';
+import { type SaveProblem, slowSave } from '../../queue/checkpoints/slow-save.ts';
+import { lostWorkText } from '../../queue/checkpoints/unsaved.ts';
+import { logKey } from '../../queue/keys.ts';
+import { committedWorkMs, withLine } from '../../queue/leases.ts';
+import { MAX_SAVE_PROBLEM } from '../../queue/reports/attempt-extras.ts';
+import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.ts';
+import { emit, executionId } from '../step.ts';
+import { executionOutcome, workDoneMs } from './program.ts';
 
 /** A save that has met an outage of S3 says nothing about the node's load or the task's files. */
 export function explainSlowSave(

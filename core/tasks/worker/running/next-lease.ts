@@ -3,12 +3,12 @@
  * history of the task's executions, which it calls attempts. lease-writes.ts writes the result to S3.
  */
 
-import { instanceSize } from '../../../hardware/instance-sizes.js';
-import { NO_RESOURCES } from '../../../hardware/resources.js';
-import { shareOf } from '../../../sizes/fit.js';
-import type { WallMs } from '../../../time.js';
-import { SECOND_MS } from '../../../units.js';
-import { taskNeed } from '../../need.js';
+import { instanceSize } from '../../../hardware/instance-sizes.ts';
+import { NO_RESOURCES } from '../../../hardware/resources.ts';
+import { shareOf } from '../../../sizes/fit.ts';
+import type { WallMs } from '../../../time.ts';
+import { SECOND_MS } from '../../../units.ts';
+import { taskNeed } from '../../need.ts';
 import {
   type AttemptEnd,
   closeAttempt,
@@ -16,12 +16,12 @@ import {
   MAX_LOST,
   unclaimedLease,
   withLine,
-} from '../../queue/leases.js';
-import { crashesOf, isCulprit, loneCrashesOf } from '../../queue/nodes/crashes.js';
-import { requiresOnDemand, withLostNode } from '../../queue/nodes/on-demand.js';
-import { withExcerpt } from '../../queue/reports/excerpt.js';
-import { describeTail, factsOf, printedTail } from '../../queue/reports/tail-facts.js';
-import { keptWorkMs, workedMs } from '../../queue/reports/worked.js';
+} from '../../queue/leases.ts';
+import { crashesOf, isCulprit, loneCrashesOf } from '../../queue/nodes/crashes.ts';
+import { requiresOnDemand, withLostNode } from '../../queue/nodes/on-demand.ts';
+import { withExcerpt } from '../../queue/reports/excerpt.ts';
+import { describeTail, factsOf, printedTail } from '../../queue/reports/tail-facts.ts';
+import { keptWorkMs, workedMs } from '../../queue/reports/worked.ts';
 import {
   type Attempt,
   type Lease,
@@ -29,11 +29,11 @@ import {
   MAX_RESTART_REASON,
   type TaskSpec,
   taskKey,
-} from '../../queue/task.js';
-import type { ReadonlyState, ReadonlyTask } from '../access.js';
-import { isHolderLost } from '../queue/lost-holder.js';
-import type { WorkerOptions } from '../state.js';
-import { withAbandonedWork } from './suspend.js';
+} from '../../queue/task.ts';
+import type { ReadonlyState, ReadonlyTask } from '../access.ts';
+import { isHolderLost } from '../queue/lost-holder.ts';
+import type { WorkerOptions } from '../state.ts';
+import { withAbandonedWork } from './suspend.ts';
 
 /**
  * When a lease has too many attempts, this many of the oldest are kept. The rest of the room goes to the newest, from

@@ -8,10 +8,10 @@
  * unhealthy node blocks scale-in.
  */
 
-import { after, NEVER } from '../../../time.js';
-import type { ReadonlyState, ReadonlyTask, Writable } from '../access.js';
-import { emit, log, scheduleIfFuture } from '../step.js';
-import { failureBackoffMs } from '../timings.js';
+import { after, NEVER } from '../../../time.ts';
+import type { ReadonlyState, ReadonlyTask, Writable } from '../access.ts';
+import { emit, log, scheduleIfFuture } from '../step.ts';
+import { failureBackoffMs } from '../timings.ts';
 
 /** With fewer failed tasks than this, the tasks themselves may be the cause, for example by overloading Docker. */
 const FAILED_TASKS_BEFORE_PAUSE = 3;

@@ -11,14 +11,14 @@
  * peer has S3 or cannot be reached for a while, or if the outage lasts too long.
  */
 
-import { DEFAULT_TASKS } from '../../../spec/workloads.js';
-import { after, NEVER } from '../../../time.js';
-import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.js';
-import { sharedSinceMs } from '../outage/confirmation.js';
-import { lossDelayMs, MAX_OUTAGE_MS } from '../outage/outage-timings.js';
-import { executionId, log, scheduleIfFuture } from '../step.js';
-import { hasValidLease } from './lease-writes.js';
-import { currentWait, isProgramActive } from './program.js';
+import { DEFAULT_TASKS } from '../../../spec/workloads.ts';
+import { after, NEVER } from '../../../time.ts';
+import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.ts';
+import { sharedSinceMs } from '../outage/confirmation.ts';
+import { lossDelayMs, MAX_OUTAGE_MS } from '../outage/outage-timings.ts';
+import { executionId, log, scheduleIfFuture } from '../step.ts';
+import { hasValidLease } from './lease-writes.ts';
+import { currentWait, isProgramActive } from './program.ts';
 
 /** Checks whether a task whose lease has expired may wait for S3 to return. */
 export function mayWaitForS3(state: ReadonlyState, task: ReadonlyTask): boolean {

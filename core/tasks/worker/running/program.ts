@@ -1,21 +1,21 @@
 /** Starts and stops a task's program, tracks its computing time, and interprets its exit. */
 
-import { invariant } from '../../../invariant.js';
-import { after, type MonoMs, NEVER } from '../../../time.js';
-import { MINUTE_MS } from '../../../units.js';
-import type { CopiedLease } from '../../continuation/carried.js';
-import { isQuietState } from '../../queue/checkpoints/checkpoint-states.js';
-import { type AttemptEnd, committedWorkMs, inheritedWorkMs, truncateTail } from '../../queue/leases.js';
-import { quotable } from '../../queue/reports/excerpt.js';
-import type { CheckpointRef, Lease } from '../../queue/task.js';
-import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.js';
-import type { WorkerEvent } from '../port.js';
-import { addCachedData, cacheableFolders } from '../queue/cached-data.js';
-import { emit, executionId, log } from '../step.js';
-import { hasValidLease } from './lease-writes.js';
-import { clearNodeProblem, recordNodeProblem } from './node-problem.js';
-import { stopsWithImage } from './suspend.js';
-import type { OutageWait, ProgramExit, StopReason } from './task-state.js';
+import { invariant } from '../../../invariant.ts';
+import { after, type MonoMs, NEVER } from '../../../time.ts';
+import { MINUTE_MS } from '../../../units.ts';
+import type { CopiedLease } from '../../continuation/carried.ts';
+import { isQuietState } from '../../queue/checkpoints/checkpoint-states.ts';
+import { type AttemptEnd, committedWorkMs, inheritedWorkMs, truncateTail } from '../../queue/leases.ts';
+import { quotable } from '../../queue/reports/excerpt.ts';
+import type { CheckpointRef, Lease } from '../../queue/task.ts';
+import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.ts';
+import type { WorkerEvent } from '../port.ts';
+import { addCachedData, cacheableFolders } from '../queue/cached-data.ts';
+import { emit, executionId, log } from '../step.ts';
+import { hasValidLease } from './lease-writes.ts';
+import { clearNodeProblem, recordNodeProblem } from './node-problem.ts';
+import { stopsWithImage } from './suspend.ts';
+import type { OutageWait, ProgramExit, StopReason } from './task-state.ts';
 
 /** The agent's timer for SIGKILL can fire slightly early by the worker's clock. */
 const KILL_TIMER_TOLERANCE_MS = 50;

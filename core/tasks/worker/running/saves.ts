@@ -7,23 +7,23 @@
  *     prune      The host deletes older checkpoints.
  */
 
-import { invariant } from '../../../invariant.js';
-import { after, earliest, type MonoMs, NEVER, wallMs } from '../../../time.js';
-import { HOUR_MS } from '../../../units.js';
-import type { SaveProblem } from '../../queue/checkpoints/slow-save.js';
-import { hasAutomaticCheckpoints } from '../../queue/files/task-folders.js';
-import { manifestKey } from '../../queue/keys.js';
-import { withCheckpoint } from '../../queue/reports/attempt-extras.js';
-import type { CheckpointRef, Lease } from '../../queue/task.js';
-import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.js';
-import type { WorkerEvent } from '../port.js';
-import type { Drain } from '../state.js';
-import { emit, executionId, log, scheduleIfFuture } from '../step.js';
-import { isHolder } from './lease-writes.js';
-import { explainSlowSave, giveUpLastState, whyOutOfTime } from './lost-state.js';
-import { currentWait, executionOutcome, nextPeriodicSaveMs, workDoneMs } from './program.js';
-import { cpuOfImage } from './suspend.js';
-import type { CheckpointUpload } from './task-state.js';
+import { invariant } from '../../../invariant.ts';
+import { after, earliest, type MonoMs, NEVER, wallMs } from '../../../time.ts';
+import { HOUR_MS } from '../../../units.ts';
+import type { SaveProblem } from '../../queue/checkpoints/slow-save.ts';
+import { hasAutomaticCheckpoints } from '../../queue/files/task-folders.ts';
+import { manifestKey } from '../../queue/keys.ts';
+import { withCheckpoint } from '../../queue/reports/attempt-extras.ts';
+import type { CheckpointRef, Lease } from '../../queue/task.ts';
+import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.ts';
+import type { WorkerEvent } from '../port.ts';
+import type { Drain } from '../state.ts';
+import { emit, executionId, log, scheduleIfFuture } from '../step.ts';
+import { isHolder } from './lease-writes.ts';
+import { explainSlowSave, giveUpLastState, whyOutOfTime } from './lost-state.ts';
+import { currentWait, executionOutcome, nextPeriodicSaveMs, workDoneMs } from './program.ts';
+import { cpuOfImage } from './suspend.ts';
+import type { CheckpointUpload } from './task-state.ts';
 
 /** How long an upload may take when the node is not draining. */
 export const MAX_SAVE_MS = HOUR_MS;

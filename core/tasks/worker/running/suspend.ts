@@ -3,11 +3,11 @@
  * and files, which the host writes when the worker saves or stops the task. Uploads, leases, and handoffs stay the same.
  */
 
-import { MINUTE_MS } from '../../../units.js';
-import { keptWorkMs } from '../../queue/reports/worked.js';
-import type { Attempt, CheckpointRef, Lease, TaskSpec } from '../../queue/task.js';
-import type { ReadonlyState, ReadonlyTask } from '../access.js';
-import type { ProgramExit } from './task-state.js';
+import { MINUTE_MS } from '../../../units.ts';
+import { keptWorkMs } from '../../queue/reports/worked.ts';
+import type { Attempt, CheckpointRef, Lease, TaskSpec } from '../../queue/task.ts';
+import type { ReadonlyState, ReadonlyTask } from '../access.ts';
+import type { ProgramExit } from './task-state.ts';
 
 /** If a task fails within this time after resuming from an image or an unconfirmed checkpoint, that may be to blame. */
 export const EARLY_FAILURE_MS = 10 * MINUTE_MS;

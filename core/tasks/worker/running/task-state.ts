@@ -1,19 +1,19 @@
 /** The state that the worker keeps for each task on this node. holding.ts describes the life cycle of such a task. */
 
-import type { WritePermission } from '../../../access.js';
-import type { MonoMs } from '../../../time.js';
-import type { CopiedLease } from '../../continuation/carried.js';
-import type { ChangedFiles } from '../../queue/checkpoints/slow-save.js';
-import type { FilesAtRisk } from '../../queue/files/at-risk.js';
-import type { SavedCheckpoints } from '../../queue/reports/attempt-extras.js';
-import type { Quotable } from '../../queue/reports/excerpt.js';
-import type { IdleKind, Idleness } from '../../queue/reports/idleness.js';
-import type { ResultFile } from '../../queue/reports/result-file.js';
-import type { StartTimes } from '../../queue/reports/start-times.js';
-import type { Findings } from '../../queue/reports/tail-facts.js';
-import type { CheckpointRef, Lease, OutputRef, TaskSpec, Usage } from '../../queue/task.js';
-import type { CheckpointOrigin, IndexOutage, KeepReason } from '../port.js';
-import type { Activity } from './activity.js';
+import type { WritePermission } from '../../../access.ts';
+import type { MonoMs } from '../../../time.ts';
+import type { CopiedLease } from '../../continuation/carried.ts';
+import type { ChangedFiles } from '../../queue/checkpoints/slow-save.ts';
+import type { FilesAtRisk } from '../../queue/files/at-risk.ts';
+import type { SavedCheckpoints } from '../../queue/reports/attempt-extras.ts';
+import type { Quotable } from '../../queue/reports/excerpt.ts';
+import type { IdleKind, Idleness } from '../../queue/reports/idleness.ts';
+import type { ResultFile } from '../../queue/reports/result-file.ts';
+import type { StartTimes } from '../../queue/reports/start-times.ts';
+import type { Findings } from '../../queue/reports/tail-facts.ts';
+import type { CheckpointRef, Lease, OutputRef, TaskSpec, Usage } from '../../queue/task.ts';
+import type { CheckpointOrigin, IndexOutage, KeepReason } from '../port.ts';
+import type { Activity } from './activity.ts';
 
 /**
  * One execution of a task on this node, from the claim or handoff until the node lets go of the task. ../access.ts limits

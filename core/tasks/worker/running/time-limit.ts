@@ -1,12 +1,12 @@
 /** Stops a task that has used up its time limit, so that a hung program does not keep costing money. */
 
-import { sumOf } from '../../../sum.js';
-import { after } from '../../../time.js';
-import { inheritedWorkMs } from '../../queue/leases.js';
-import type { Writable, WritableTask } from '../access.js';
-import { MAX_STOP_MS } from '../drain/stop-times.js';
-import { executionId, log, scheduleIfFuture } from '../step.js';
-import { stopProgram, workDoneMs } from './program.js';
+import { sumOf } from '../../../sum.ts';
+import { after } from '../../../time.ts';
+import { inheritedWorkMs } from '../../queue/leases.ts';
+import type { Writable, WritableTask } from '../access.ts';
+import { MAX_STOP_MS } from '../drain/stop-times.ts';
+import { executionId, log, scheduleIfFuture } from '../step.ts';
+import { stopProgram, workDoneMs } from './program.ts';
 
 export function reconcileTimeLimit(state: Writable<'tasks'>, task: WritableTask<'program'>): void {
   const { timeLimitMs, timeLimitFor, stopTimeoutMs, suspend } = task.spec;

@@ -3,20 +3,20 @@
  * in the task's log, and in a report that the reconciler publishes as an event. It does so once until a save succeeds.
  */
 
-import { showSpan } from '../../../text/format.js';
-import { after, type MonoMs, NEVER } from '../../../time.js';
-import { MINUTE_MS } from '../../../units.js';
-import { BUSY_NODE_REMEDY, type ChangedFiles, slowSave } from '../../queue/checkpoints/slow-save.js';
-import { type UnsavedReport, unsavedKey, writeUnsavedReport } from '../../queue/checkpoints/unsaved.js';
-import { committedWorkMs } from '../../queue/leases.js';
-import type { TaskSpec } from '../../queue/task.js';
-import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.js';
-import { callStore } from '../requests.js';
-import { emit, executionId, log, scheduleIfFuture } from '../step.js';
-import { explainSlowSave } from './lost-state.js';
-import { workDoneMs } from './program.js';
-import { hasUnsavedState } from './saves.js';
-import type { CheckpointUpload } from './task-state.js';
+import { showSpan } from '../../../text/format.ts';
+import { after, type MonoMs, NEVER } from '../../../time.ts';
+import { MINUTE_MS } from '../../../units.ts';
+import { BUSY_NODE_REMEDY, type ChangedFiles, slowSave } from '../../queue/checkpoints/slow-save.ts';
+import { type UnsavedReport, unsavedKey, writeUnsavedReport } from '../../queue/checkpoints/unsaved.ts';
+import { committedWorkMs } from '../../queue/leases.ts';
+import type { TaskSpec } from '../../queue/task.ts';
+import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.ts';
+import { callStore } from '../requests.ts';
+import { emit, executionId, log, scheduleIfFuture } from '../step.ts';
+import { explainSlowSave } from './lost-state.ts';
+import { workDoneMs } from './program.ts';
+import { hasUnsavedState } from './saves.ts';
+import type { CheckpointUpload } from './task-state.ts';
 
 /** This stands in for the interval of a task that has none. */
 const DEFAULT_PATIENCE_MS = 10 * MINUTE_MS;

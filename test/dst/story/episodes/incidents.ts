@@ -1,6 +1,6 @@
 /** Episodes in which users cancel, fix, repeat, and pause their deployments, each before the last move has taken effect. */
-import { words } from '../dice.js';
-import type { Activity, Writer } from '../writer.js';
+import { words } from '../dice.ts';
+import type { Activity, Writer } from '../writer.ts';
 
 const release = (w: Writer): string =>
   words(`deploy web=${w.pick('good', 'good', 'errors')}`, w.chance(0.3) && 'template=good');

@@ -1,6 +1,6 @@
 /** Episodes of launches that fail, and of nodes that only the fallback functions can replace or end. */
-import { NEXT } from '../play.js';
-import type { Activity, Writer } from '../writer.js';
+import { NEXT } from '../play.ts';
+import type { Activity, Writer } from '../writer.ts';
 
 const PHASES = ['launch', 'serving', 'draining'] as const;
 

@@ -1,5 +1,5 @@
 /** Episodes in which new nodes keep failing, and in which a cluster has as many nodes as it may. */
-import type { Activity } from '../writer.js';
+import type { Activity } from '../writer.ts';
 
 export const FAILING_SERVICE: Activity = {
   settings: () => ['cluster nodes=4 boot-timeout=3m', 'aws reconcile=2m'],

@@ -1,7 +1,7 @@
 /** Episodes of trials, rollouts, and rollbacks. */
-import { words } from '../dice.js';
-import { NEXT } from '../play.js';
-import type { Activity, Writer } from '../writer.js';
+import { words } from '../dice.ts';
+import { NEXT } from '../play.ts';
+import type { Activity, Writer } from '../writer.ts';
 
 const deploy = (w: Writer, kind = 'good', minutes = 0): string =>
   words(w.at(minutes), `deploy web=${kind}`, w.chance(0.3) && 'template=good');

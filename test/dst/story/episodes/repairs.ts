@@ -1,8 +1,8 @@
 /** Episodes of sick nodes, canaries, replicas, and singletons. */
-import { words } from '../dice.js';
-import { NEXT } from '../play.js';
-import type { Activity } from '../writer.js';
-import { duplicateLaunch } from './launches.js';
+import { words } from '../dice.ts';
+import { NEXT } from '../play.ts';
+import type { Activity } from '../writer.ts';
+import { duplicateLaunch } from './launches.ts';
 
 export const ILLNESSES: Activity = {
   settings: (w) => [

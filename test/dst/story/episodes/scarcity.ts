@@ -1,6 +1,6 @@
 /** Episodes of clusters that lack room or capacity for what they should do next. */
-import { NEXT } from '../play.js';
-import type { Activity } from '../writer.js';
+import { NEXT } from '../play.ts';
+import type { Activity } from '../writer.ts';
 
 export const IDLE_NODES: Activity = {
   settings: () => ['cluster scale=tasks types=c7g.large,c7g.4xlarge,c7g.8xlarge max=3 vcpus=48 idle=3m surge=100'],

@@ -1,6 +1,6 @@
 /** Episodes of clusters that choose the number or the sizes of their nodes. */
-import { NEXT } from '../play.js';
-import type { Activity } from '../writer.js';
+import { NEXT } from '../play.ts';
+import type { Activity } from '../writer.ts';
 
 const PHASES = ['launch', 'resize', 'cordon', 'task-start', 'postponement'] as const;
 

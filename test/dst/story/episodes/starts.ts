@@ -1,7 +1,7 @@
 /** Episodes in which something overtakes a node that has yet to start, or one that has only just stopped. */
-import { NEXT } from '../play.js';
-import type { Activity } from '../writer.js';
-import { duplicateLaunch } from './launches.js';
+import { NEXT } from '../play.ts';
+import type { Activity } from '../writer.ts';
+import { duplicateLaunch } from './launches.ts';
 
 export const SLOW_STARTS: Activity = {
   settings: (w) => [

@@ -1,6 +1,6 @@
 /** Episodes of what the functions do for a cluster, and of work that has to wait for tasks. */
-import { NEXT } from '../play.js';
-import type { Activity } from '../writer.js';
+import { NEXT } from '../play.ts';
+import type { Activity } from '../writer.ts';
 
 export const UPKEEP: Activity = {
   settings: () => ['cluster nodes=1 timeouts=short on-demand-after=1 alarms=other', 'aws reconcile=2m stages=1'],

@@ -1,11 +1,11 @@
 /** The options that say how long a task runs, what it saves, and when it runs again. row.ts explains the fields. */
-import { optional, orNull } from '../../../../spec/field.js';
-import { BOUNDS } from '../../fields.js';
-import { outputPathOf } from '../../files/task-folders.js';
-import * as input from '../task-input.js';
-import { TASK_DEFAULTS } from '../task-input.js';
-import type { TaskOption } from './row.js';
-import { checkpointText, computation, deadlineText, span, timeLimitText } from './texts.js';
+import { optional, orNull } from '../../../../spec/field.ts';
+import { BOUNDS } from '../../fields.ts';
+import { outputPathOf } from '../../files/task-folders.ts';
+import * as input from '../task-input.ts';
+import { TASK_DEFAULTS } from '../task-input.ts';
+import type { TaskOption } from './row.ts';
+import { checkpointText, computation, deadlineText, span, timeLimitText } from './texts.ts';
 
 export const EXECUTION_OPTIONS = {
   expected: {

@@ -1,15 +1,15 @@
 /** The options that say what a task gets, and how many copies of it run. row.ts explains the fields. */
-import { optional } from '../../../../spec/field.js';
-import { several } from '../../../../text/format.js';
-import { shellWord } from '../../../../text/split-command.js';
-import { taskValues, valuesText } from '../../arrays/each.js';
-import { dataText } from '../../data/data-urls.js';
-import { BOUNDS } from '../../fields.js';
-import { readArray, readEach } from '../array-input.js';
-import * as input from '../task-input.js';
-import { TASK_DEFAULTS } from '../task-input.js';
-import type { TaskOption } from './row.js';
-import { span, usersFiles, words } from './texts.js';
+import { optional } from '../../../../spec/field.ts';
+import { several } from '../../../../text/format.ts';
+import { shellWord } from '../../../../text/split-command.ts';
+import { taskValues, valuesText } from '../../arrays/each.ts';
+import { dataText } from '../../data/data-urls.ts';
+import { BOUNDS } from '../../fields.ts';
+import { readArray, readEach } from '../array-input.ts';
+import * as input from '../task-input.ts';
+import { TASK_DEFAULTS } from '../task-input.ts';
+import type { TaskOption } from './row.ts';
+import { span, usersFiles, words } from './texts.ts';
 
 export const INPUT_OPTIONS = {
   after: {

@@ -1,11 +1,11 @@
 /** The options that name a task's program, and the hardware that it needs. row.ts explains the fields. */
-import { optional } from '../../../../spec/field.js';
-import { BOUNDS, IMAGE, taskId } from '../../fields.js';
-import { MAX_ON_DEMAND_AFTER, readDiskGiB, readGpuModels } from '../../nodes/request-fields.js';
-import * as input from '../task-input.js';
-import { TASK_DEFAULTS } from '../task-input.js';
-import type { TaskOption } from './row.js';
-import { continuesText, size, words } from './texts.js';
+import { optional } from '../../../../spec/field.ts';
+import { BOUNDS, IMAGE, taskId } from '../../fields.ts';
+import { MAX_ON_DEMAND_AFTER, readDiskGiB, readGpuModels } from '../../nodes/request-fields.ts';
+import * as input from '../task-input.ts';
+import { TASK_DEFAULTS } from '../task-input.ts';
+import type { TaskOption } from './row.ts';
+import { continuesText, size, words } from './texts.ts';
 
 export const PROGRAM_OPTIONS = {
   id: {

@@ -1,8 +1,8 @@
 /** The row that describes an option of a task. Its decisions are required fields, so that the compiler asks for each. */
-import type { Field } from '../../../../spec/field.js';
-import type { Feature } from '../../nodes/features.js';
-import type { TaskSpec } from '../../task.js';
-import type { InputContext } from '../task-input.js';
+import type { Field } from '../../../../spec/field.ts';
+import type { Feature } from '../../nodes/features.ts';
+import type { TaskSpec } from '../../task.ts';
+import type { InputContext } from '../task-input.ts';
 
 /** A flag, its help, and the form of its value, which is text by default. The last four forms are repeatable. */
 export type TaskFlag = readonly [
@@ -28,7 +28,7 @@ interface CommandLineFacts {
   readonly help: readonly [group: (typeof HELP_GROUPS)[number], position: number];
   /** True if `synkti.toml` may set it, which can be a stranger's file. Otherwise, it completes "a project's settings cannot". */
   readonly inProject: true | string;
-  /** True if `run --rehearse` obeys it, or else why it does not: see tools/rehearsal/command/flags.ts. */
+  /** True if `run --rehearse` obeys it, or else why it does not: see packages/rehearsal/src/command/flags.ts. */
   readonly inRehearsal: true | 'other-hardware' | 'interrupts' | 'starts-at-once';
   /** The word `none` drops a project's setting, is a value of the option, or is an ordinary name if there is no setting. */
   readonly none: 'drops' | 'value' | 'name';

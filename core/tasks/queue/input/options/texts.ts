@@ -1,10 +1,10 @@
 /** The texts in which `synkti tasks show` and `--continue` describe the values of options. */
-import { showSpan, timeText } from '../../../../text/format.js';
-import { shellWord } from '../../../../text/split-command.js';
-import { HOUR_MS, MINUTE_MS, SECOND_MS } from '../../../../units.js';
-import { carriedText, sourceOf } from '../../continuation/continuation.js';
-import { isOfRelease } from '../../files/run-layout.js';
-import type { TaskSpec } from '../../task.js';
+import { showSpan, timeText } from '../../../../text/format.ts';
+import { shellWord } from '../../../../text/split-command.ts';
+import { HOUR_MS, MINUTE_MS, SECOND_MS } from '../../../../units.ts';
+import { carriedText, sourceOf } from '../../continuation/continuation.ts';
+import { isOfRelease } from '../../files/run-layout.ts';
+import type { TaskSpec } from '../../task.ts';
 
 export const computation = (ms: number | null = null): string | null =>
   ms === null ? null : `${showSpan(ms)} of computation`;

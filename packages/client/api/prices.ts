@@ -1,0 +1,11 @@
+export { readOnDemand, readSavings, type Saved } from '../src/savings/read.ts';
+export type { DaySums, PoolSums, Sums } from '../src/savings/savings.ts';
+export {
+  costOf,
+  executionCost,
+  NO_PRICES,
+  type PriceBook,
+  type PricePoint,
+  readOnDemandPrices,
+  readSpotHistory,
+} from '../src/view/prices.ts';

@@ -1,0 +1,11 @@
+export { type Advice, asNotes, asRisks, type Changes, joinChanges, type Suggestion } from '../src/advice/advice.ts';
+export {
+  completeCommandLines,
+  completeCommands,
+  type Selection,
+  withNpx,
+  wrapAroundCommands,
+} from '../src/cluster/suggestions.ts';
+export { firstEntries, makeFolder, readJson, readText, requireWritable, writeWhole } from '../src/files.ts';
+export { columns, padding, textWidth, wrap } from '../src/layout.ts';
+export { packagePath, packageRoot } from '../src/own-files.ts';

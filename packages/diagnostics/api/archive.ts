@@ -1,0 +1,3 @@
+export { zipArchive } from '../src/archive/archive.ts';
+export { collectEvidence, type Evidence } from '../src/archive/evidence.ts';
+export { masked } from '../src/archive/safe-fields.ts';

@@ -1,0 +1,3 @@
+export { type EarlierBatch, readEarlierWork } from '../src/calls/earlier-work.ts';
+export { callsAtOnce, refuseOtherPython } from '../src/calls/fit.ts';
+export { HASH_SEED, hasHashSeed, withHashSeed } from '../src/calls/hash-seed.ts';

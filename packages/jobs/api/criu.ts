@@ -1,0 +1,1 @@
+export { type BundleSource, isBundle, makeBundle } from '../src/criu/bundle.ts';

@@ -1,0 +1,3 @@
+export { ClusterDeleted, watchingCluster } from '../src/tasks/deleted-cluster.ts';
+export { type BucketQueue, emptyBucketText, openBucket, readBucketName } from '../src/tasks/kept-bucket.ts';
+export { type Canceled, cancelNamed, type FindOptions, findTasks, type TaskQueue } from '../src/tasks/named-tasks.ts';

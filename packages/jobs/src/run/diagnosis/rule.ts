@@ -1,0 +1,82 @@
+/** What the rules of diagnose.ts know about a run, before it starts and after it has failed. */
+
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Advice } from '@synkti/client/terminal';
+import type { Findings } from '@synkti/core/tasks/queue/reports/tail-facts';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import type { ListedData } from '../../tasks/data/local-data.ts';
+import type { RunOptions } from '../../tasks/submit/run-options.ts';
+import type { ScanEntry } from '../../tasks/upload/scan.ts';
+import type { ActiveFit } from '../dependencies/comparison.ts';
+import type { PackageRequest } from '../packages.ts';
+import type { CodeFile, Project } from '../project.ts';
+import type { Draft } from '../stages/draft.ts';
+import type { Source } from './code-text.ts';
+
+export interface RunFacts {
+  readonly project: Project;
+  readonly task: TaskSpec;
+  /** The options of `run` and the facts about the command that decide which packages the task gets. */
+  readonly wanted: PackageRequest & RunOptions;
+  /** The entries of `data` as the user wrote them. */
+  readonly data: readonly string[];
+  /** The variables of the user's shell. */
+  readonly env: NodeJS.ProcessEnv;
+  readonly activeFit: ActiveFit;
+}
+
+export interface PlannedRun extends RunFacts {
+  readonly draft: Draft;
+  /** The program and its arguments. */
+  readonly command: readonly string[];
+  /** The files that the command may use, and the texts of those that can be code. */
+  readonly files: readonly ScanEntry[];
+  readonly code: readonly CodeFile[];
+  /** The command, and the files that it runs or reads for certain. Only these can stop a run. */
+  readonly sources: readonly Source[];
+  readonly localData: readonly ListedData[];
+  /** The files that are left out because the project would be too large with them. */
+  readonly unfitting: readonly string[];
+}
+
+/** Looks for one kind of problem before a run. It never changes the run, but its advice can be a refusal. */
+export type PreflightCheck = (planned: PlannedRun) => Advice | readonly Advice[] | null;
+
+export interface FailedRun extends RunFacts {
+  /** The end of the log, without colors. */
+  readonly tail: string;
+  /** What the node has found out. */
+  readonly findings: Findings;
+}
+
+/** Explains one kind of failure. It returns null if the failure is not of its kind. */
+export type FailureRule = (failure: FailedRun) => Advice | null | Promise<Advice | null>;
+
+/** Returns the first group of the last match. An earlier error is often one that the program has handled. */
+export const lastMatch = (tail: string, pattern: RegExp): string | undefined =>
+  [...tail.matchAll(pattern)]
+    .at(-1)
+    ?.slice(1)
+    .find((group) => group !== undefined);
+
+/**
+ * True if options such as `--with` and `--active` apply to the task, because it has neither an image nor a setup of the
+ * user.
+ */
+export const takesPackages = ({ task, wanted }: RunFacts): boolean => task.work.kind === 'process' && !wanted.hasSetup;
+
+/**
+ * True if `--active` is worth proposing: the task could use it but does not yet, and the user's active environment has
+ * this program and the project's dependencies.
+ */
+export function couldUseActive(run: RunFacts, program = 'python'): boolean {
+  const prefix = run.env.VIRTUAL_ENV || run.env.CONDA_PREFIX;
+  return run.activeFit === 'all' && !!prefix && existsSync(join(prefix, 'bin', program));
+}
+
+/**
+ * The changes that give a task the active environment. The environment takes the place of the project's files, and so
+ * of their extras and groups.
+ */
+export const USE_ACTIVE = { active: true, extra: [], group: [] } as const;

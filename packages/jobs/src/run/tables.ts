@@ -1,0 +1,33 @@
+/** Reads values from tables whose shape is not known, such as a parsed TOML, YAML, or JSON file of the user. */
+
+import { messageOf } from '@synkti/core/text/error-message';
+import { UserError } from '@synkti/core/text/user-error';
+import { parse } from 'smol-toml';
+
+export type Table = Readonly<Record<string, unknown>>;
+
+/** Returns the value at a path of keys, such as `tool.uv.sources`. */
+export const valueAt = (value: unknown, path: string): unknown =>
+  path.split('.').reduce((inner, key) => (inner as Table | undefined)?.[key], value);
+/**
+ * Returns the value at a path of keys as a list. A single value becomes a list of one, and a missing one an empty list.
+ */
+export const listAt = (value: unknown, path: string): unknown[] => [valueAt(value, path) ?? []].flat();
+/** Returns the value at a path of keys as a list, without the items that are not strings. */
+export const textsAt = (value: unknown, path: string): string[] =>
+  listAt(value, path).filter((one) => typeof one === 'string');
+/** Returns a shallow copy of the table at a path of keys, or an empty table if it is missing. */
+export const tableAt = (value: unknown, path: string): Table => ({ ...(valueAt(value, path) as Table) });
+
+/** Parses the text of a TOML file. @param name how an error names the file. @throws UserError */
+export function parseToml(text: string, name: string): Table {
+  try {
+    return parse(text);
+  } catch (error) {
+    // The message quotes whole lines.
+    const excerpt = messageOf(error)
+      .replace(/^ {120,}\^$/m, '')
+      .replace(/^(.{120}).+/gm, '$1…');
+    throw new UserError(`Cannot read ${name}: ${excerpt.trimEnd()}`, { cause: error });
+  }
+}

@@ -1,0 +1,11 @@
+export { evaluateRehearsal, type RehearsalTimeline } from '../src/checks/checks.ts';
+export { referenceOf, type Verdict, verdictOf } from '../src/command/verdict.ts';
+export { type Comparison, comparisonText, outcomeOf } from '../src/report/compare.ts';
+export type { RunFigures } from '../src/report/figures.ts';
+export { AFTER_BUSY, nextStepText } from '../src/report/next-step.ts';
+export { openingText } from '../src/report/opening.ts';
+export { laterFailures, type ReportOptions, reportJson, reportText } from '../src/report/report.ts';
+export { exportLines, liveScreen, plainScreen, type Screen } from '../src/report/screen.ts';
+export type { HeldOpen } from '../src/report/session.ts';
+export type { SameResultReport } from '../src/same-result/report.ts';
+export { crowdedHint, exitText, serviceHint } from '../src/service/service-log.ts';

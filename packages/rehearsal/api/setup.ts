@@ -1,0 +1,11 @@
+export { openBoot } from '../src/boot/network.ts';
+export { findBundles } from '../src/bundles.ts';
+export { rehearsedFlags } from '../src/command/flags.ts';
+export { settingsOfCommand } from '../src/command/settings.ts';
+export { FLAGS, type FlagName, type FlagRow, type Flags, firstGiven, HEADINGS, LIST, optionOf } from '../src/flags.ts';
+export { readExclusions } from '../src/same-result/settings.ts';
+export { prepareImages } from '../src/service/docker.ts';
+export { ignoringNotices, readSettings, type Settings } from '../src/settings.ts';
+export { otherProtocolHint } from '../src/stack/protocols.ts';
+export { secretFromShell } from '../src/tasks/secrets.ts';
+export type { TaskStory } from '../src/tasks/stories.ts';

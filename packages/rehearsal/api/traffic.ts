@@ -1,0 +1,1 @@
+export { type RunningTraffic, startTraffic } from '../src/service/traffic.ts';

@@ -1,0 +1,334 @@
+/** Reduces the runs of `synkti run --rehearse` to one screen: what each has shown, and the one next step. Pure. */
+
+import { type CheckResult, seconds } from '@synkti/client/checks';
+import { pathsText } from '@synkti/core/tasks/queue/files/path-list';
+import { statePathOf } from '@synkti/core/tasks/queue/files/result-layers';
+import { countText } from '@synkti/core/text/format';
+import { showDuration } from '@synkti/core/text/values';
+import { gapName } from '../same-result/checks.ts';
+import { type Difference, hasDifference, isPrinted } from '../same-result/compare.ts';
+import { firstDifferenceText, matchText, namesOf } from '../same-result/differences.ts';
+import {
+  type Compared,
+  FAULTS,
+  guideOf,
+  RUN_TEXT,
+  runOf,
+  type SameResultFacts,
+  tasksOf,
+} from '../same-result/facts.ts';
+import { withoutNumbers } from '../same-result/fields.ts';
+import { type Fault, lengthOf } from '../same-result/moments.ts';
+import { LOG } from '../same-result/results.ts';
+import { exclusionOf } from '../same-result/settings.ts';
+import { findStartOver, type StartOver } from '../same-result/starting-over.ts';
+import { courseOf, RECORD } from '../same-result/trace.ts';
+import { executionsOf, isEmpty, wasInterrupted } from '../tasks/own/executions.ts';
+import type { OwnTask } from '../tasks/own/facts.ts';
+import { findDivergence } from './divergence.ts';
+import {
+  CHECK_STATE,
+  type Fix,
+  fixForDifferences,
+  isText,
+  keepAllFiles,
+  LOSES_LINES,
+  lostFiles,
+  mayBeEqual,
+  orExclude,
+  RESUME_ARGUMENTS,
+} from './fixes.ts';
+import { doubtfulState } from './saved-state.ts';
+import { findStraySteps, type StraySteps } from './stray-steps.ts';
+
+export interface Verdict {
+  /** `unproven` means that no file differs, but that too little was tested or compared, or that a doubt remains. */
+  readonly outcome: 'passed' | 'failed' | 'unproven';
+  readonly headline: string;
+  readonly rows: readonly (readonly [label: string, text: string])[];
+  readonly notCompared: readonly string[];
+  /** After a pass, this is advice. It is null if there is none, or if the program fails by itself. */
+  readonly fix: Fix | null;
+}
+
+type Judgment = Pick<Verdict, 'outcome' | 'headline' | 'fix'>;
+
+export interface Evidence extends SameResultFacts {
+  readonly checks: readonly CheckResult[];
+  /** The first files that the undisturbed run has written into `../` or `~/`. */
+  readonly outsideFiles: readonly string[];
+  /** Checks a path against the user's `--exclude`. */
+  readonly isExcluded: (path: string) => boolean;
+}
+
+/** This value of `--exclude` stands for the home directory, as `(log)` does for the log. */
+const HOME = '(home)';
+const LONGER = 'Rehearse with an input that takes 20 s or more, and that lets the program save several times.';
+
+const failed = (headline: string, fix: Fix | null): Judgment => ({ outcome: 'failed', headline, fix });
+const unproven = (headline: string, fix: Fix): Judgment => ({ outcome: 'unproven', headline, fix });
+const BUSY = unproven('this machine was too busy.', { text: 'Close other programs, and rehearse again.' });
+const wasHit = ({ task }: Compared): boolean => executionsOf(task, []).some(wasInterrupted);
+const after = (facts: string, fix: Fix): Fix => ({ ...fix, text: `${facts} ${fix.text}`.trim() });
+
+/** The task of the run with which the others are compared. */
+export const referenceOf = ({ runs, needingSaves }: SameResultFacts): OwnTask | undefined =>
+  tasksOf(needingSaves.length > 0 ? runOf(runs, 'undisturbed') : runs[0])[0];
+
+export function verdictOf(evidence: Evidence): Verdict {
+  const { comparisons } = evidence;
+  const faulted = FAULTS.flatMap((fault) => comparisons[fault]);
+  const varying = faulted.flatMap(({ notComparable }) => notComparable).filter(({ expected }) => expected !== null);
+  const excluded = faulted.flatMap((one) => one.excluded.map((path) => ({ path })));
+  const reference = referenceOf(evidence);
+  const lengthMs = reference && lengthOf(reference);
+  const gaps = [
+    [varying.filter(({ rounded }) => rounded === undefined), 'different in every run'],
+    [faulted.flatMap(({ withoutTimes }) => withoutTimes.map((path) => ({ path }))), 'only its times'],
+    [excluded.filter(({ path }) => statePathOf(path) === null), 'excluded'],
+    [excluded.filter(({ path }) => statePathOf(path) !== null), 'saved state'],
+  ] as const;
+  const gapText = gaps.flatMap(([files, why]) => (files.length === 0 ? [] : `${namesOf(files)} (${why})`)).join('; ');
+  const [notice, crash] = FAULTS.map((fault) => {
+    const moments = momentsText(evidence, fault);
+    return `${moments === '' ? '' : `Interrupted${moments} of the run. `}${comparisons[fault].map(runText).join()}`;
+  });
+  const startOver = findStartOver(evidence.runs);
+  const stray = evidence.isExcluded(LOG) ? null : findStraySteps(evidence.runs);
+  const rows: Verdict['rows'] = [
+    ['Plain run', lengthMs == null ? '' : `Done after ${seconds(lengthMs)}.`],
+    [RUN_TEXT.notice.name, notice ?? ''],
+    [RUN_TEXT.crash.name, crash ?? ''],
+    ['Not compared', gapText],
+  ];
+  return {
+    ...(judgeUndisturbed(evidence) ??
+      judgeOutsideFiles(evidence) ??
+      judgeDifferences(evidence, startOver, stray) ??
+      (startOver?.isClear ? judgeStartOver(startOver) : null) ??
+      judgeLosses(faulted) ??
+      judgeProof(evidence, faulted) ??
+      (startOver && judgeStartOver(startOver)) ??
+      (stray && judgeStraySteps(stray, faulted)) ??
+      judgeRoundedTimes(faulted) ??
+      judgeState(evidence) ??
+      pass(evidence, faulted)),
+    rows: rows.filter(([, text]) => text !== ''),
+    notCompared: [...new Set([...varying, ...excluded].map(({ path }) => path))],
+  };
+}
+
+/** Returns a text such as " at 44% and 95%", or an empty one if no moment is known. */
+function momentsText({ runs }: SameResultFacts, fault: Fault): string {
+  const shares = runOf(runs, fault)?.moments?.map(({ share }) => `${Math.min(99, Math.round(100 * share))}%`) ?? [];
+  return shares.length === 0 ? '' : ` at ${new Intl.ListFormat('en').format(shares)}`;
+}
+
+function divergenceOf({ runs }: SameResultFacts, fault: Fault, { task, end, different }: Compared): string {
+  const course = courseOf(guideOf(runs)?.trace ?? []);
+  // Lost files and a crash of the program are evidence enough.
+  if (course === null || end !== null || lostFiles(task).length > 0) return '';
+  const folder = task.output ?? '.';
+  const paths = different.map(({ path }) => (folder === '.' ? path : `${folder}/${path}`));
+  return findDivergence(course, runOf(runs, fault)?.trace ?? [], paths) ?? '';
+}
+
+function runText(compared: Compared): string {
+  if (!wasHit(compared)) return 'The program ended before it was interrupted.';
+  const hasFiles = executionsOf(compared.task, []).some(({ restored }) => !isEmpty(restored));
+  const equal = countText(compared.equal + compared.early.length, 'output is', 'outputs are');
+  return `${hasFiles ? 'Got its checkpoint' : 'Started over'}. ${hasDifference(compared) ? 'Not the same.' : `${equal} the same.`}`;
+}
+
+function judgeUndisturbed(evidence: Evidence): Judgment | null {
+  const { runs, comparisons } = evidence;
+  if (referenceOf(evidence)?.lease?.state === 'failed')
+    return failed('the program fails even without an interruption.', null);
+  const late = runs.find(({ timeline }) => timeline.tasks?.allEndedMs === null);
+  if (late !== undefined) {
+    const limitMs = Math.ceil((late.timeline.tasks?.limitMs ?? 0) / 1_000) * 1_000;
+    const waits = FAULTS.some((fault) => fault === late.kind)
+      ? 'The resumed program may wait for something, such as its own lock file. '
+      : '';
+    return unproven(`a run did not end within ${showDuration(limitMs)}.`, {
+      text: `${waits}Rehearse with a smaller input, or allow more time:`,
+      flags: { taskLimit: showDuration(Math.min(4 * limitMs, 86_400_000)) },
+    });
+  }
+  const changed = comparisons.undisturbed.find(hasDifference);
+  if (changed === undefined) return null;
+  const text = changed.task.checkpoint?.pause
+    ? 'The program may notice its pauses, so try it without --checkpoint-pause.'
+    : 'Set the random seeds. If the result depends neither on chance nor on timing, please report this as a bug of Synkti.';
+  const headline = `with saves, but without an interruption, ${matchText(changed)}.`;
+  return failed(headline, after(firstDifferenceText(changed), { text }));
+}
+
+function judgeOutsideFiles({ outsideFiles, isExcluded }: Evidence): Judgment | null {
+  const listed = (paths: readonly string[]): string =>
+    `The program wrote ${pathsText({ files: paths.length, paths: [...paths] })}.`;
+  const beside = outsideFiles.filter((path) => path.startsWith('../'));
+  if (beside.length > 0) {
+    const text = `${listed(beside)} Send the parent folder, as "--project .." does.`;
+    return failed('a node in AWS does not let a task write into ../.', { text });
+  }
+  if (outsideFiles.length === 0 || isExcluded(HOME)) return null;
+  return unproven('the files in the home directory are neither restored nor compared.', {
+    text: `${listed(outsideFiles)} Write results into the working directory. If these are only downloads or caches, leave them out:`,
+    flags: { exclude: [HOME] },
+  });
+}
+
+function judgeDifferences(evidence: Evidence, startOver: StartOver | null, stray: StraySteps | null): Judgment | null {
+  const fault = FAULTS.find((one) => evidence.comparisons[one].some(hasDifference));
+  const compared = fault && evidence.comparisons[fault][0];
+  if (fault === undefined || compared === undefined) return null;
+  const { task, end, different, sameFiles } = compared;
+  // Starved nodes lose their tasks, which then fail. Different files remain evidence.
+  const isLost = task.lease?.state === 'failed' && task.lease.attempts.at(-1)?.end === 'lost';
+  if (isLost && evidence.checks.some(({ tooBusy }) => tooBusy)) return BUSY;
+  const headline =
+    end === null ? `${matchText(compared)} after a ${fault}.` : `after a ${fault}, ${matchText(compared)}.`;
+  const first = firstDifferenceText(compared);
+  if (startOver?.isClear && lostFiles(task).length === 0)
+    return failed(headline, after(`${first} The program starts over.`, judgeStartOver(startOver).fix));
+  const fix = after(
+    `${first} ${divergenceOf(evidence, fault, compared)}`.trim(),
+    fixForDifferences(compared, stray !== null),
+  );
+  // Beside its files, a program may print its result, or only a count of what it has skipped.
+  const isDoubt = end === null && sameFiles > 0 && different.every((one) => isPrinted(one) || mayBeEqual(one));
+  return isDoubt ? unproven(headline, fix) : failed(headline, fix);
+}
+
+function judgeStartOver({ isClear, evidence }: StartOver): Judgment & { readonly fix: Fix } {
+  if (isClear) {
+    const headline = 'the results match, but the program starts over although it has a checkpoint.';
+    return { outcome: 'failed', headline, fix: { text: `${evidence} ${RESUME_ARGUMENTS}` } };
+  }
+  const text = `${evidence} If most of that is its start, rehearse with a longer input, and let it print a line for each step. Otherwise, it starts over. ${RESUME_ARGUMENTS}`;
+  return {
+    outcome: 'unproven',
+    headline: 'the results match, but the program may not use its checkpoint.',
+    fix: { text },
+  };
+}
+
+/** A file with times cannot be compared, but its loss shows all the same. */
+function judgeLosses(faulted: readonly Compared[]): Judgment | null {
+  for (const { task, notComparable } of faulted) {
+    const folder = task.checkpoint?.folder;
+    const unsaved = notComparable.filter(
+      (one) => one.expected !== null && !isPrinted(one) && !one.path.startsWith(`${folder}/`),
+    );
+    const isLost = (path: string): boolean => unsaved.some((one) => withoutNumbers(one.path) === withoutNumbers(path));
+    const lost = lostFiles(task).filter(isLost);
+    if (lost.length > 0) return failed('an interruption loses files.', keepAllFiles(lost, folder));
+    const shorter = notComparable.filter((one) => isText(one) && !isPrinted(one) && one.hasLostLines);
+    if (shorter.length > 0)
+      return failed(`an interruption loses lines of ${namesOf(shorter)}.`, orExclude(LOSES_LINES, shorter));
+  }
+  return null;
+}
+
+function judgeProof(evidence: Evidence, faulted: readonly Compared[]): Judgment | null {
+  const { checks } = evidence;
+  const expectsSaves = faulted.some(({ task }) => task.checkpoint !== null);
+  const problems = checks.filter(
+    ({ id, state }) => state === 'fail' && /^(same-after|saves-complete|fits-real)/.test(id),
+  );
+  if (problems.some(({ tooBusy }) => tooBusy) && !faulted.every(({ isTested }) => isTested)) {
+    return BUSY;
+  }
+  if (faulted.length < FAULTS.length || !faulted.every(wasHit)) {
+    return unproven('the program ended before it could be interrupted.', { text: LONGER });
+  }
+  const lateSave = problems.find(({ id }) => !id.startsWith('same-after'));
+  if (expectsSaves && lateSave?.tooBusy) return BUSY;
+  if (expectsSaves && lateSave !== undefined) {
+    return failed(lateSave.cause ?? lateSave.because[0] ?? '', {
+      text: 'Write each save under another name, rename it, and then replace the marker. If the program does not save on SIGUSR1, add --notify none. If the save is slow, make the checkpoint smaller.',
+    });
+  }
+  const restarted = faulted.find(({ isTested }) => !isTested)?.task;
+  if (expectsSaves && restarted !== undefined) {
+    const folder = restarted.checkpoint?.folder;
+    const hasNoSave = folder !== '.' && faulted.every(({ task }) => task.checkpoints.every(isEmpty));
+    const elsewhere = { text: `${folder}/ stayed empty. If the program saves elsewhere:`, flags: { checkpoint: '.' } };
+    return unproven(
+      'the program had saved nothing, so it started over.',
+      hasNoSave ? elsewhere : { text: `Save its state regularly, for example with synkti.checkpoint. ${LONGER}` },
+    );
+  }
+  const random = faulted.flatMap(({ notComparable, withoutTimes, equal }) =>
+    notComparable.filter((one) => {
+      const hasOnlyTimes = withoutTimes.includes(one.path) || (one.unknown?.length === 0 && one.hasTimes);
+      return one.expected !== null && !hasOnlyTimes && !RECORD.test(one.path) && !(isPrinted(one) && equal > 0);
+    }),
+  );
+  if (random.length > 0) {
+    const text =
+      'Set the random seeds, sort sets before you use their order, and keep times and IDs out of the results and their names.';
+    // Leaving out everything would prove nothing.
+    const fix = faulted.every(({ equal }) => equal > 0) ? orExclude(text, random) : { text };
+    return unproven(`two plain runs disagree on ${namesOf(random)}.`, fix);
+  }
+  if (faulted.every(({ equal }) => equal > 0)) return null;
+  return unproven('the program left nothing to compare.', {
+    text: 'Let it print its final result, or write it to a file that --output and --exclude leave in.',
+  });
+}
+
+function judgeStraySteps({ fault, evidence }: StraySteps, faulted: readonly Compared[]): Judgment {
+  const text = `${evidence} ${CHECK_STATE} If those values only describe the current execution, as a running average does,`;
+  return unproven(
+    `the results match, but the program's steps differ after a ${fault}.`,
+    // Without a file, the printed lines are all that a rehearsal can compare.
+    faulted.every(({ sameFiles }) => sameFiles > 0)
+      ? { text: `${text} leave the printed lines out:`, flags: { exclude: [LOG] } }
+      : { text: `${text} let the program write its result to a file, and rehearse again.` },
+  );
+}
+
+/** A result such as a simulated time can be as long as the run by chance. */
+function judgeRoundedTimes(faulted: readonly Compared[]): Judgment | null {
+  const files = faulted.flatMap(({ notComparable }) => notComparable.filter((one) => one.rounded && !isPrinted(one)));
+  const exclude = [
+    ...new Set(files.flatMap(({ path, rounded = [] }) => rounded.map((field) => exclusionOf(path, field)))),
+  ];
+  if (exclude.length === 0) return null;
+  return unproven(`the results match, except for a number in ${gapName(files[0] as Difference)}.`, {
+    text: `Two plain runs agree on that number, but it is close to their running time. ${CHECK_STATE} If it only measures the time, leave that field out:`,
+    flags: { exclude },
+  });
+}
+
+function judgeState(evidence: Evidence): Judgment | null {
+  const paths = doubtfulState(evidence, evidence.isExcluded);
+  if (paths.length === 0) return null;
+  return unproven(
+    `the results match, but an interruption changes the last save, in ${namesOf(paths.map((path) => ({ path })))}.`,
+    {
+      text: `${CHECK_STATE} Pickle can also write other bytes for the same value. If your result is not in that save, leave the save out:`,
+      flags: { exclude: [...new Set(paths.map((path) => (paths.length > 2 ? path.replace(/\*\/.*/, '*') : path)))] },
+    },
+  );
+}
+
+function pass(evidence: Evidence, faulted: readonly Compared[]): Judgment {
+  const [notice, crash] = FAULTS.map((fault) => momentsText(evidence, fault));
+  const same = `the results are the same after a notice${notice} and after a crash${crash}${crash === '' ? '' : ' of the run'}`;
+  const hasCheckpoints = faulted.every(({ task, isTested }) => task.checkpoint !== null && isTested);
+  if (!hasCheckpoints) {
+    const text = 'After each interruption, you pay for its work again. If it can resume from its files:';
+    return {
+      outcome: 'passed',
+      headline: `${same}, but the program starts over.`,
+      fix: { text, flags: { checkpoint: '.' } },
+    };
+  }
+  if (evidence.runs.some(({ moments }) => moments?.some(({ isLate }) => isLate)))
+    return { outcome: 'passed', headline: `${same}. Other moments were not tested.`, fix: null };
+  const text = `A mistake that shows only then, such as an unsaved best score, may remain. ${LONGER}`;
+  return { outcome: 'passed', headline: `${same}, but no interruption came late in the run.`, fix: { text } };
+}

@@ -1,7 +1,0 @@
-import type { ClusterFlags } from '../flags.js';
-
-export interface StatusFlags extends ClusterFlags {
-  readonly watch?: boolean;
-  readonly interval: string;
-  readonly all?: boolean;
-}
