@@ -11,6 +11,7 @@ import { transferProgram } from '@synkti/embedded/transfer-program';
 import { type BuildOptions, build, type Metafile, type Plugin } from 'esbuild';
 import {
   fewerErrorClasses,
+  narrowEntryPoints,
   noCredentialChain,
   noEventStreams,
   noSpareClasses,
@@ -51,7 +52,7 @@ const common: BuildOptions = {
   logLevel: 'warning',
   banner: { js: REQUIRE_BANNER },
   define: { SYNKTI_VERSION: JSON.stringify(product.version) },
-  plugins: [sdkSchemas, sdkImports],
+  plugins: [sdkSchemas, sdkImports, narrowEntryPoints],
 };
 
 /** jsii compiles lib/ to a folder beside the bundles. Import it from there, so that each class exists only once. */
@@ -128,7 +129,7 @@ const groups: readonly Group[] = [
       splitting: true,
       chunkNames: 'temporary-[hash]',
       external: ['aws-cdk-lib', 'constructs'],
-      plugins: [sdkSchemas, compiledLib],
+      plugins: [sdkSchemas, compiledLib, narrowEntryPoints],
     },
   },
   // Programs for the nodes of a rehearsal.

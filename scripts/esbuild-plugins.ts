@@ -1,6 +1,7 @@
 /** Plugins of esbuild that make the bundles smaller. */
 import { readFile } from 'node:fs/promises';
-import { basename } from 'node:path';
+import { basename, dirname, relative } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import type { Plugin } from 'esbuild';
 
 /**
@@ -180,5 +181,30 @@ export const fewerErrorClasses: Plugin = {
       ),
       loader: 'js',
     }));
+  },
+};
+
+/**
+ * Gives each importer of a package's entry point a copy with only the statements that it needs. Otherwise, esbuild makes a
+ * command load all that any other command uses from the same entry point, which can triple the time of its start.
+ */
+export const narrowEntryPoints: Plugin = {
+  name: 'narrow-entry-points',
+  setup: (esbuild) => {
+    esbuild.onResolve({ filter: /^@synkti\// }, ({ path: name, importer }) => {
+      const path = fileURLToPath(import.meta.resolve(name));
+      const suffix = `?${relative(dirname(path), importer)}`;
+      return basename(dirname(path)) === 'api' ? { path, suffix, pluginData: importer, sideEffects: false } : null;
+    });
+    esbuild.onLoad({ filter: /\/api\/[^/]+\.ts$/ }, async ({ path, pluginData: importer }) => {
+      if (importer === undefined) return null;
+      const words = new Set((await readFile(importer, 'utf8')).match(/\w+/g));
+      const contents = (await readFile(path, 'utf8')).replace(
+        /^export \{([^}]*)\} from .*/gm,
+        (statement, names: string) =>
+          names.match(/\w+/g)?.some((name) => name !== 'type' && words.has(name)) ? statement : '',
+      );
+      return { contents, loader: 'ts' };
+    });
   },
 };

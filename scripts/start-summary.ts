@@ -2,7 +2,7 @@
 
 import { type Report, summaryText } from '@synkti/client/checks';
 import { countText } from '@synkti/core/text/format';
-import type { TaskStory } from '@synkti/rehearsal/setup';
+import type { TaskStory } from '@synkti/rehearsal';
 import pc from 'picocolors';
 
 export interface StartReport extends Pick<Report, 'passed' | 'checks' | 'incidents' | 'traffic'> {

@@ -9,7 +9,7 @@ import { parseSpec } from '@synkti/core/spec/parse';
 import { type Spec, specParameterName } from '@synkti/core/spec/spec';
 import { startEmulator } from '@synkti/emulator';
 import type { AwsEmulator, EmulatorEvent } from '@synkti/emulator/test/internals';
-import { findBundles } from '@synkti/rehearsal/setup';
+import { findBundles } from '@synkti/rehearsal/command';
 import { findEngine, NODE_MACHINE } from '@synkti/rehearsal/test/internals';
 
 /** A cluster of real agents, bundled as in the package, on the AWS emulator. */

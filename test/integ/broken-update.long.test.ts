@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Run } from '@synkti/cli/test/spawn';
-import { findBundles } from '@synkti/rehearsal/setup';
+import { findBundles } from '@synkti/rehearsal/command';
 import { Duration } from 'aws-cdk-lib';
 import { expect, it } from 'vitest';
 import { FileSource, Workload } from '../../lib/index.ts';

@@ -3,8 +3,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { evaluate } from '@synkti/client/checks';
 import type { AwsEmulator } from '@synkti/emulator/test/internals';
-import { run } from '@synkti/rehearsal';
-import { findBundles, readSettings } from '@synkti/rehearsal/setup';
+import { findBundles } from '@synkti/rehearsal/command';
+import { readSettings, run } from '@synkti/rehearsal/test/internals';
 import { afterAll, expect, it } from 'vitest';
 import { synthesizeCluster } from './template.ts';
 

@@ -6,10 +6,15 @@ import { clientOptions } from '@synkti/aws/client';
 import { TAG } from '@synkti/core/cloud/tags';
 import { unneeded } from '@synkti/emulator/test/iam/needed';
 import type { AwsEmulator, InstanceView } from '@synkti/emulator/test/internals';
-import { type RunEnd, run } from '@synkti/rehearsal';
-import { evaluateRehearsal, type HeldOpen } from '@synkti/rehearsal/report';
-import { findBundles, readSettings } from '@synkti/rehearsal/setup';
-import { clientConfig } from '@synkti/rehearsal/test/internals';
+import { findBundles } from '@synkti/rehearsal/command';
+import {
+  clientConfig,
+  evaluateRehearsal,
+  type HeldOpen,
+  type RunEnd,
+  readSettings,
+  run,
+} from '@synkti/rehearsal/test/internals';
 import { Size } from 'aws-cdk-lib';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { synthesizeCluster } from './template.ts';

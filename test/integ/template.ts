@@ -1,6 +1,6 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { findBundles } from '@synkti/rehearsal/setup';
+import { findBundles } from '@synkti/rehearsal/command';
 import { App, Duration, aws_ec2 as ec2, Stack } from 'aws-cdk-lib';
 import {
   type CapacityOptions,

@@ -1,4 +1,4 @@
-import { FLAGS, type FlagName, optionOf } from '@synkti/rehearsal/setup';
+import { FLAGS, type FlagName, optionOf } from '@synkti/rehearsal';
 import { expect, it } from 'vitest';
 import { treeOf } from '../src/completion/scripts.ts';
 import { programFor } from '../src/main.ts';

@@ -1,3 +1,5 @@
+/** Changes a running cluster. Each change is an `ActionPlan`, which the caller shows and then carries out. */
+
 export { avoidZonePlan } from '../src/change/avoid-zone.ts';
 export { drainPlan, replacePlan } from '../src/change/drain.ts';
 export { journalLine, readJournal } from '../src/change/journal.ts';

@@ -1,3 +1,5 @@
+/** Judges a `Timeline` of interruptions, in the same way for a rehearsal and for a drill. Start with `evaluate`. */
+
 export { clusterChecks, seconds, who, withinText } from '../src/checks/checks.ts';
 export { type CutResponse, exitsOf, failuresByCause, isCut } from '../src/checks/failures.ts';
 export {

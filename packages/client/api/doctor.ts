@@ -1,3 +1,8 @@
+/**
+ * Checks an account or a cluster. `gather` and `gatherAccount` read the facts, and `examine` and `examineAccount` judge
+ * them.
+ */
+
 export { BOOTSTRAP_CHECK, examineAccount, UNCHECKED_DRY_RUN } from '../src/doctor/account-checks.ts';
 export { quotaGroup, quotaOf } from '../src/doctor/capacity-checks.ts';
 export type { Finding, Level } from '../src/doctor/check.ts';

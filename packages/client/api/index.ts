@@ -1,3 +1,5 @@
+/** Connects to an account, and finds and opens a cluster in it. Start with `openSession` and `openCluster`. */
+
 export { isOnFreePlan } from '../src/account/free-plan.ts';
 export { callJson, type JsonService } from '../src/account/json-call.ts';
 export { profileOfCdk, readSettingFiles, regionOfCdk } from '../src/account/region.ts';

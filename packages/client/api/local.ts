@@ -1,3 +1,5 @@
+/** The connection to the local cluster, and what that cluster takes from this machine. Start with `connectLocal`. */
+
 export { WAIT_OR_STOP } from '../src/local/busy.ts';
 export { connectLocal, type LocalOptions } from '../src/local/connect.ts';
 export { type LocalDisk, measureDisk } from '../src/local/disk.ts';

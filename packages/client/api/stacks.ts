@@ -1,3 +1,5 @@
+/** Creates, reads, and deletes CloudFormation stacks, and selects their subnets. */
+
 export {
   awaitCreation,
   CreationFailure,

@@ -1,3 +1,5 @@
+/** What each command needs to talk to its user: advice, suggested commands, layout, and files. It loads no AWS SDK. */
+
 export { type Advice, asNotes, asRisks, type Changes, joinChanges, type Suggestion } from '../src/advice/advice.ts';
 export {
   completeCommandLines,

@@ -1,3 +1,5 @@
+/** Clusters without an app: their settings, their stack, and the plan of `synkti up`. Start with `planUp`. */
+
 export { BOOTSTRAP_STACK, type Bootstrap, DEFAULT_QUALIFIER } from '../src/up/bootstrap.ts';
 export { readCost, type UpCost } from '../src/up/cost.ts';
 export { emulateBootstrap, isRehearsal } from '../src/up/emulated-bootstrap.ts';

@@ -1,3 +1,8 @@
+/**
+ * The state of a cluster, and what follows from it: its issues, its rollout, and why a task waits. Start with
+ * `ClusterView`.
+ */
+
 export { cacheHits } from '../src/view/affinity.ts';
 export {
   type Answers,

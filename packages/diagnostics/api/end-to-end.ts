@@ -1,3 +1,5 @@
+/** The steps of `synkti verify-aws --end-to-end`, and the cleanup after them. */
+
 export { findRuns } from '../src/end-to-end/find-runs.ts';
 export { clusterOf, prefixOf, runOf } from '../src/end-to-end/names.ts';
 export { END_TO_END_POLICY } from '../src/end-to-end/permissions.ts';

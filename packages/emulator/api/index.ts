@@ -1,4 +1,4 @@
-/** The entry point of the AWS emulator. Other folders import only this file, or parts.ts. */
+/** The whole AWS emulator. Start with `startEmulator`. */
 
 export { unzip } from '@synkti/aws/zip';
 export { AddressError, aliasCommand } from '../src/address.ts';

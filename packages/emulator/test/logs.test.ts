@@ -5,7 +5,8 @@ import {
   PutLogEventsCommand,
 } from '@aws-sdk/client-cloudwatch-logs';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { type AwsEmulator, startEmulator } from '../api/index.ts';
+import { startEmulator } from '../src/emulator.ts';
+import type { AwsEmulator } from '../src/types.ts';
 
 const place = { logGroupName: '/shop/output', logStreamName: 'web/i-1' };
 let cloud: AwsEmulator;

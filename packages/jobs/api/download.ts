@@ -1,3 +1,5 @@
+/** Downloads outputs, checkpoints, and kept files. Start with `getWithRescued`. */
+
 export { findUnneededCheckpoints } from '../src/tasks/download/clean.ts';
 export { FolderDownload } from '../src/tasks/download/download.ts';
 export { hideDownload } from '../src/tasks/download/download-rules.ts';

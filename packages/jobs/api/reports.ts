@@ -1,3 +1,5 @@
+/** What a task has done: its log, result, usage, and cost, and why it waits or has failed. Nothing here writes. */
+
 export { withMissingImages } from '../src/status/missing-images.ts';
 export { withWaitingTasks } from '../src/status/waiting-tasks.ts';
 export { type Cost, costOf, dollarText } from '../src/tasks/reports/cost.ts';

@@ -1,3 +1,5 @@
+/** Turns a command and its project into a task. `planRun` makes the plan, and `diagnose` explains a failure. */
+
 export { adviseOnRun } from '../src/run/advice.ts';
 export { adviceText, asFlags, Correctable } from '../src/run/correction.ts';
 export { chooseDefaultDownload } from '../src/run/default-files.ts';

@@ -1,3 +1,5 @@
+/** Serves the live page, and builds the picture that it shows from a cluster or a rehearsal. */
+
 export {
   type AxisCard,
   axisOf,

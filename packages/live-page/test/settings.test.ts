@@ -1,4 +1,5 @@
-import { type Flags, readSettings } from '@synkti/rehearsal/setup';
+import type { Flags } from '@synkti/rehearsal';
+import { readSettings } from '@synkti/rehearsal/test/internals';
 import { describe, expect, it } from 'vitest';
 
 const read = (change: Flags) =>

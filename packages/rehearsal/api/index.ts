@@ -1,2 +1,5 @@
-export { type RunEnd, run } from '../src/run.ts';
-export { runSameResult, type SameResultOptions } from '../src/same-result/runs.ts';
+/** `synkti rehearse`: its flags, and the function that plays it. The emulator loads only when a run starts. */
+
+export { FLAGS, type FlagName, type FlagRow, type Flags, firstGiven, HEADINGS, LIST, optionOf } from '../src/flags.ts';
+export { rehearse } from '../src/rehearse.ts';
+export type { TaskStory } from '../src/tasks/stories.ts';

@@ -1,3 +1,5 @@
+/** The parts of the simulator with which `synkti forecast` plays a real cluster's settings. */
+
 export { estimate } from '../src/campaign/stats.ts';
 export { drawExponential } from '../src/draw.ts';
 export type { Lane, Market, PoolMarket } from '../src/market/market.ts';

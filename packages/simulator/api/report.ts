@@ -1,3 +1,5 @@
+/** The limits of the options, and the conclusions and pages that `synkti simulate` and `synkti sweep` write. */
+
 export { flagOf, NUMBER_OPTIONS } from '../src/campaign/options.ts';
 export { firstLine } from '../src/error.ts';
 export { type Conclusion, conclusionOf, sweepConclusionOf } from '../src/report/conclusion.ts';

@@ -3,21 +3,13 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
-import {
-  memoryStore,
-  parseGrid,
-  parseTrace,
-  reportJson,
-  type SimulateOptions,
-  simulate,
-  sweep,
-  sweepCsv,
-  sweepJson,
-  VERSION,
-} from '../api/index.ts';
+import type { SimulateOptions } from '../src/campaign/options.ts';
+import { reportJson, simulate } from '../src/campaign/simulate.ts';
 import { estimate, pairedDifference, tQuantile95 } from '../src/campaign/stats.ts';
-import { scenariosOf } from '../src/sweep/grid.ts';
-import { jsonParts } from '../src/sweep/sweep.ts';
+import { parseTrace } from '../src/market/trace.ts';
+import { parseGrid, scenariosOf } from '../src/sweep/grid.ts';
+import { jsonParts, memoryStore, sweep, sweepCsv, sweepJson } from '../src/sweep/sweep.ts';
+import { VERSION } from '../src/version.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'synkti-sim-'));
 afterAll(() => rmSync(folder, { recursive: true }));

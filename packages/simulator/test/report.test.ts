@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { parseTrace, type SimulateOptions, simulate } from '../api/index.ts';
+import type { SimulateOptions } from '../src/campaign/options.ts';
+import { simulate } from '../src/campaign/simulate.ts';
+import { parseTrace } from '../src/market/trace.ts';
 import { chartsOf } from '../src/report/charts.ts';
 import { data, kinds, plotly, render, trace } from './reports.ts';
 

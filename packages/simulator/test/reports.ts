@@ -1,7 +1,9 @@
 /** Small simulations of each kind, with their HTML reports. */
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { parseTrace, type SimulateOptions, simulate } from '../api/index.ts';
+import type { SimulateOptions } from '../src/campaign/options.ts';
+import { simulate } from '../src/campaign/simulate.ts';
+import { parseTrace } from '../src/market/trace.ts';
 import { reportHtml } from '../src/report/html.ts';
 
 export const plotly = readFileSync(createRequire(import.meta.url).resolve('plotly.js-basic-dist-min'), 'utf8');

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { type SimulateOptions, simulate } from '../api/index.ts';
+import type { SimulateOptions } from '../src/campaign/options.ts';
+import { simulate } from '../src/campaign/simulate.ts';
 
 /** Three times the load after ten minutes. */
 const rates = Array.from({ length: 1_800 }, (_, second) => (second < 600 ? 60 : 180));

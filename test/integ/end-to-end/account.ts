@@ -17,7 +17,7 @@ import { NODE_PYTHONS } from '@synkti/client/up';
 import { END_TO_END_POLICY, type TestReport } from '@synkti/diagnostics/end-to-end';
 import { type AwsEmulator, examplePrices, startEmulator } from '@synkti/emulator';
 import { subnetOf } from '@synkti/rehearsal/app';
-import { findBundles } from '@synkti/rehearsal/setup';
+import { findBundles } from '@synkti/rehearsal/command';
 import {
   BOOTED_SHUTDOWN_MS,
   type BootSettings,

@@ -14,7 +14,7 @@ import { buildImage } from '@synkti/agent/test/drivers/engine';
 import { inParallel } from '@synkti/aws/parallel';
 import { zip } from '@synkti/aws/zip';
 import { AwsError } from '@synkti/emulator/parts';
-import { openBoot } from '@synkti/rehearsal/setup';
+import { openBoot } from '@synkti/rehearsal/test/internals';
 import { check, say } from '../journeys/shell.ts';
 import { type Account, type AccountOptions, downloadWheels, openAccount } from './account.ts';
 import { deny, disableRules, FAULTS, type Fault } from './faults.ts';

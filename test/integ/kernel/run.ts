@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { POWER_OFF_EXIT_CODE } from '@synkti/core/node/port';
 import { type AwsEmulator, deploy, startEmulator } from '@synkti/emulator';
 import { placesOf } from '@synkti/rehearsal/app';
-import { findBundles } from '@synkti/rehearsal/setup';
+import { findBundles } from '@synkti/rehearsal/command';
 import { App, Duration, aws_ec2 as ec2, aws_iam as iam, Size, Stack } from 'aws-cdk-lib';
 import { SynktiCluster, Workload } from '../../../lib/index.ts';
 import { check, journey, ROOT, say, type User } from '../journeys/shell.ts';

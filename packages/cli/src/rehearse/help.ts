@@ -3,7 +3,7 @@
  * shows all. Shell completion and docs/cli.md always have all.
  */
 
-import { FLAGS, type FlagName, optionOf } from '@synkti/rehearsal/setup';
+import { FLAGS, type FlagName, optionOf } from '@synkti/rehearsal';
 import { type Command, type Help, Option } from 'commander';
 
 /** The flags of the first level, by their heading. */

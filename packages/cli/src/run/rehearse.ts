@@ -23,17 +23,20 @@ import {
   textsAt,
 } from '@synkti/jobs/run';
 import { adviseOnFiles, lineOfFlags, type TaskFlags } from '@synkti/jobs/submit';
-import { runSameResult } from '@synkti/rehearsal';
-import { plainScreen, referenceOf, type Verdict, verdictOf } from '@synkti/rehearsal/report';
+import type { Flags } from '@synkti/rehearsal';
 import {
-  type Flags,
   findBundles,
+  plainScreen,
   prepareImages,
   readExclusions,
+  referenceOf,
   rehearsedFlags,
+  runSameResult,
   secretFromShell,
   settingsOfCommand,
-} from '@synkti/rehearsal/setup';
+  type Verdict,
+  verdictOf,
+} from '@synkti/rehearsal/command';
 import { colorsOf, type SessionFlags } from '../flags.ts';
 import { wrapText } from '../notes.ts';
 import { stoppable } from '../signals.ts';

@@ -1,49 +1,31 @@
 /** One run: plan, consent, stack, experiments, report, cleanup. */
 
-import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
-import { GetCallerIdentityCommand } from '@aws-sdk/client-sts';
 import { deniedSentence } from '@synkti/aws/failure';
-import { findSubnets } from '@synkti/client/stacks';
 import { completeCommands, wrap } from '@synkti/client/terminal';
-import { isLoopback } from '@synkti/core/loopback';
 import { messageOf } from '@synkti/core/text/error-message';
 import { countText, timeText } from '@synkti/core/text/format';
 import { shellWord } from '@synkti/core/text/split-command';
 import { UserError } from '@synkti/core/text/user-error';
 import {
-  AWS_PACE,
-  balancer,
-  boot,
   cleanUp,
-  clock,
-  conditions,
-  createStack,
-  EMULATOR_PACE,
   EXPERIMENTS,
   type Experiment,
   type ExperimentName,
   type ExperimentResult,
   estimate,
-  type Findings,
   findOwnStack,
-  Lab,
   type Line,
-  lag,
   linesOf,
-  type Pace,
-  parameters,
-  pools,
+  paceOf,
   type Report,
+  readEnvironment,
   reportOf,
+  runExperiments,
   STACK,
   Stopped,
   TAG,
-  templateFor,
-  tokens,
-  Unclear,
   type VerifyEnvironment,
-  volumes,
   withCommand,
 } from '@synkti/diagnostics/experiments';
 import { confirm } from '../actions/confirm.ts';
@@ -52,18 +34,6 @@ import { type CommandSession, withSession } from '../session.ts';
 import { stoppable } from '../signals.ts';
 import { terminalWidth } from '../table.ts';
 import { writeError, writeOut } from '../terminal.ts';
-
-const WORK: Readonly<Record<ExperimentName, (lab: Lab) => Promise<Findings>>> = {
-  parameters,
-  clock,
-  tokens,
-  pools,
-  volumes,
-  conditions,
-  lag,
-  boot,
-  balancer,
-};
 
 export interface VerifyFlags extends SessionFlags {
   readonly yes?: boolean;
@@ -97,7 +67,7 @@ async function run(
   signal: AbortSignal,
 ): Promise<number> {
   const say = (text: string): void => void (session.json || writeOut(`${text}\n`));
-  const pace = session.endpoint !== null && isLoopback(session.endpoint) ? EMULATOR_PACE : AWS_PACE;
+  const pace = paceOf(session);
   if (flags.cleanUp === true) {
     say(`Removing everything that synkti verify-aws created in ${session.region}.`);
     await cleanUp(session, pace);
@@ -122,7 +92,7 @@ async function run(
   // The error is held back, so that the results are saved and nothing that costs money is left after a failure.
   let failure: { readonly error: unknown } | null = null;
   try {
-    await experiment(session, { names, place, pace, signal, say, onResult });
+    await runExperiments(session, { names, place, pace, signal, say, onResult });
   } catch (error) {
     failure = { error };
   }
@@ -145,43 +115,6 @@ async function run(
   return results.flatMap(linesOf).some(({ result }) => result === 'unclear') ? 1 : 0;
 }
 
-interface Work {
-  readonly names: readonly ExperimentName[];
-  readonly place: VerifyEnvironment;
-  readonly pace: Pace;
-  readonly signal: AbortSignal;
-  readonly say: (text: string) => void;
-  readonly onResult: (result: ExperimentResult) => void;
-}
-
-async function experiment(session: CommandSession, { names, place, pace, signal, say, onResult }: Work): Promise<void> {
-  const runId = `verify-${randomBytes(6).toString('hex')}`;
-  const needsStack = names.some((name) => name !== 'parameters');
-  if (needsStack) say('Creating the stack.');
-  const outputs = needsStack ? await createStack(session, templateFor(place, runId, names), runId, signal) : {};
-  const lab = new Lab({ session, signal, pace, run: runId, subnetIds: place.subnetIds, outputs });
-  try {
-    // One after the other: new accounts may run only a few instances at the same time.
-    for (const name of names) {
-      say(`${EXPERIMENTS[name].question}`);
-      onResult(await resultOf(session, name, lab));
-    }
-  } finally {
-    await lab.close();
-  }
-}
-
-/** Records a failure as the experiment's result, so that the other experiments still run. @throws Stopped */
-async function resultOf(session: CommandSession, name: ExperimentName, lab: Lab): Promise<ExperimentResult> {
-  try {
-    return { name, ...(await WORK[name](lab)), problem: null };
-  } catch (error) {
-    if (error instanceof Stopped) throw error;
-    const problem = error instanceof Unclear ? error.message : messageOf(session.explain(error));
-    return { name, problem };
-  }
-}
-
 /** Does not throw, because the cleanup follows, and an unwritable path must not leave instances running. */
 function write(path: string, report: Report): void {
   try {
@@ -189,47 +122,6 @@ function write(path: string, report: Report): void {
   } catch (error) {
     writeError(`synkti: Cannot write ${path}: ${messageOf(error)}. Use --output with another path.\n`);
   }
-}
-
-async function readEnvironment(session: CommandSession, names: readonly ExperimentName[]): Promise<VerifyEnvironment> {
-  const [sts, ec2] = await Promise.all([session.client('sts'), session.client('ec2')]);
-  const { Account = '', Arn = '' } = await sts.send(new GetCallerIdentityCommand({}));
-  const subnets = await findSubnets(ec2, 'default-for-az', ['true']);
-  const needsSubnets = names.some((name) => EXPERIMENTS[name].instanceMinutes > 0);
-  if (needsSubnets && subnets.length < 2) {
-    throw new UserError(
-      `${session.region} has no default VPC with two subnets. Create one with "aws ec2 create-default-vpc", use another --region, or use --only parameters,clock.`,
-    );
-  }
-  // The emulator calls every user root, so this check applies only to AWS.
-  if (needsSubnets && session.endpoint === null && Arn.endsWith(':root')) {
-    throw new UserError('The root user cannot assume roles. Use the credentials of an IAM user or role, or --profile.');
-  }
-  return {
-    partition: Arn.split(':')[1] ?? 'aws',
-    account: Account,
-    region: session.region,
-    caller: Arn,
-    vpcId: subnets[0]?.vpcId ?? '',
-    subnetIds: subnets.map(({ id }) => id).sort(),
-    clientAddress: names.includes('balancer') ? await ownAddress(session) : null,
-  };
-}
-
-/** AWS's own service says which address a request comes from, so that the load balancer is open to this machine only. */
-async function ownAddress({ endpoint }: CommandSession): Promise<string> {
-  if (endpoint !== null && isLoopback(endpoint)) return '127.0.0.1';
-  try {
-    const answer = await fetch('https://checkip.amazonaws.com/', { signal: AbortSignal.timeout(10_000) });
-    const address = (await answer.text()).trim();
-    if (/^\d{1,3}(\.\d{1,3}){3}$/.test(address)) return address;
-  } catch (error) {
-    throw new UserError(
-      'This machine cannot reach checkip.amazonaws.com, which the load balancer experiment needs. Leave it out with --only.',
-      { cause: error },
-    );
-  }
-  throw new UserError('This machine has no public IPv4 address. Leave the balancer experiment out with --only.');
 }
 
 interface Plan {

@@ -4,12 +4,11 @@ import type { Spec } from '@synkti/core/spec/spec';
 import {
   createTemplate,
   deleteTemplate,
-  getExperiment,
-  hasFailed,
   startExperiment,
   startWithNewRole,
   stopExperiment,
 } from '@synkti/diagnostics/drill';
+import { getExperiment, hasFailed } from '@synkti/diagnostics/test/internals';
 import type { AwsEmulator } from '@synkti/emulator/test/internals';
 import { startCluster } from '@synkti/rehearsal/test/cluster';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

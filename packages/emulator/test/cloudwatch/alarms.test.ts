@@ -1,10 +1,12 @@
 import { CloudWatchClient, DescribeAlarmHistoryCommand, DescribeAlarmsCommand } from '@aws-sdk/client-cloudwatch';
 import { clientConfig } from '@synkti/rehearsal/test/internals';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type AwsEmulator, deploy, startEmulator } from '../../api/index.ts';
+import { deploy } from '../../src/cloudformation/deploy.ts';
 import { stateOf } from '../../src/cloudwatch/evaluation.ts';
 import { parseExpression } from '../../src/cloudwatch/math.ts';
 import { Samples } from '../../src/cloudwatch/samples.ts';
+import { startEmulator } from '../../src/emulator.ts';
+import type { AwsEmulator } from '../../src/types.ts';
 
 describe('the state of an alarm', () => {
   // The examples of AWS's guide. The newest point is on the right: 0 is fine, X breaches, and - is missing.

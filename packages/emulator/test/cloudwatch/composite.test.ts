@@ -3,8 +3,9 @@ import { CloudWatchClient, PutMetricDataCommand, SetAlarmStateCommand } from '@a
 import { readAlarms } from '@synkti/aws/alarms';
 import { clientConfig } from '@synkti/rehearsal/test/internals';
 import { expect, it } from 'vitest';
-import { deploy, startEmulator } from '../../api/index.ts';
+import { deploy } from '../../src/cloudformation/deploy.ts';
 import { parseRule } from '../../src/cloudwatch/rule.ts';
+import { startEmulator } from '../../src/emulator.ts';
 
 it.each([
   ['ALARM(bad)', true],

@@ -2,13 +2,11 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { stripVTControlCharacters } from 'node:util';
-import {
-  openSweep,
-  registerInSimulate as registerSimulate,
-  registerInSweep as registerSweep,
-} from '@synkti/cli/test/internals';
 import { Command } from 'commander';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
+import { register as registerSimulate } from '../src/simulate/simulate.ts';
+import { register as registerSweep } from '../src/simulate/sweep.ts';
+import { openSweep } from '../src/simulate/sweep-folder.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'synkti-cli-'));
 const file = (name: string, text?: string): string => {

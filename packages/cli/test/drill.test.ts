@@ -3,22 +3,15 @@ import { createHash } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import {
-  type DrillRecord,
-  drillLocally,
-  dryRunText,
-  recordHtml,
-  recordOf,
-  sealed,
-  writeRecord,
-} from '@synkti/cli/test/internals';
 import { type CheckResult, evaluate, incidentsOf } from '@synkti/client/checks';
 import { idOf, NOW_MS, opsNode, UNREAD, view } from '@synkti/client/test/scene';
 import type { OpsNode } from '@synkti/client/view';
+import { DrillObserver } from '@synkti/diagnostics/drill';
 import { reportOf } from '@synkti/live-page/test/ui-scene';
 import { goodEvents } from '@synkti/rehearsal/test/story';
 import { describe, expect, it } from 'vitest';
-import { DrillObserver } from '../src/drill/observe.ts';
+import { drillLocally, dryRunText, recordOf } from '../src/drill/local.ts';
+import { type DrillRecord, recordHtml, sealed, writeRecord } from '../src/drill/record.ts';
 
 const three = { desired: 3 };
 const STARTED_MS = NOW_MS + 500;

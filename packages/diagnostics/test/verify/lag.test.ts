@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { EMULATOR_PACE } from '@synkti/diagnostics/experiments';
-import { lastMissMs } from '@synkti/diagnostics/test/internals';
 import { expect, it } from 'vitest';
+import { EMULATOR_PACE } from '../../src/verify/lab.ts';
+import { lastMissMs } from '../../src/verify/run/instances.ts';
 
 const lab = { pace: { ...EMULATOR_PACE, lagMs: 5, settleMs: 60_000 }, rest: async () => {} };
 /** Each answer takes longer than the quiet time. After the given ones, all are right. */

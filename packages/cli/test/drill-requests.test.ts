@@ -1,14 +1,13 @@
 /** The requests of a drill, from a URL and from the metrics of the load balancer. */
 import { createServer } from 'node:http';
 import { listen } from '@synkti/agent/test/relay/setup';
-import { readRequests, startRequests } from '@synkti/cli/test/internals';
 import type { Traffic } from '@synkti/client/checks';
 import { idOf, NOW_MS, opsNode, view } from '@synkti/client/test/scene';
+import { DrillObserver, evaluateDrill } from '@synkti/diagnostics/drill';
+import { type CountedRequests, countsIn } from '@synkti/diagnostics/test/internals';
 import { reportOf } from '@synkti/live-page/test/ui-scene';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { evaluateDrill } from '../src/drill/checks.ts';
-import { type CountedRequests, countsIn } from '../src/drill/metrics.ts';
-import { DrillObserver } from '../src/drill/observe.ts';
+import { readRequests, startRequests } from '../src/drill/requests.ts';
 
 /** Evaluates a drill in which slot 1 got its replacement in time. */
 function evaluated(counted: CountedRequests | string | null, traffic: Traffic | null = null) {

@@ -2,8 +2,8 @@
 
 import { startAccount } from '@synkti/aws/test/scripted-account';
 import { openSession } from '@synkti/client';
-import { createStack } from '@synkti/diagnostics/experiments';
 import { expect, it } from 'vitest';
+import { createStack } from '../../src/verify/stack.ts';
 
 it.each([
   [

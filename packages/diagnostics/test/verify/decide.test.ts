@@ -1,3 +1,4 @@
+import { describe, expect, it } from 'vitest';
 import {
   clockErrorMs,
   keyBehavior,
@@ -5,8 +6,7 @@ import {
   poolBehavior,
   type TokenObservations,
   tokenBehavior,
-} from '@synkti/diagnostics/test/internals';
-import { describe, expect, it } from 'vitest';
+} from '../../src/verify/decide.ts';
 
 const got = (...instanceIds: string[]): Launch => ({ instanceIds, errors: [] });
 const refused = (...errors: string[]): Launch => ({ instanceIds: [], errors });

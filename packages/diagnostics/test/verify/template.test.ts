@@ -1,13 +1,7 @@
-import {
-  ALL,
-  chosenExperiments,
-  estimate,
-  permissionsFor,
-  templateFor,
-  type VerifyEnvironment,
-} from '@synkti/diagnostics/experiments';
-import { principalOf } from '@synkti/diagnostics/test/internals';
 import { expect, it } from 'vitest';
+import { ALL, chosenExperiments, estimate } from '../../src/verify/experiments.ts';
+import { permissionsFor } from '../../src/verify/permissions.ts';
+import { principalOf, templateFor, type VerifyEnvironment } from '../../src/verify/template.ts';
 
 const place: VerifyEnvironment = {
   partition: 'aws',
