@@ -20,7 +20,7 @@ trap 'exit 130' INT TERM
 # Tests run the code of earlier releases. With this variable, they fail instead of being skipped without it.
 export SYNKTI_TEST_HISTORY=required
 
-# Runs a command with the version of Node.js that nodes and functions have on AWS. All else runs with the one that users
+# Runs a command with the version of Node.js that nodes have. All else runs with the one that users
 # have. The `node` package on npm contains the program.
 on_node_24() {
   (

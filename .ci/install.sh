@@ -7,11 +7,24 @@ export PIP_CONSTRAINT=$temp/python-versions.txt
 export npm_config_before=2027-01-09
 
 # A step cannot change the variables of later ones, so the PATH has the folders of installed programs from the start.
-PATH+=:$temp/tools:$temp/llama/bin:$temp/nginx/usr/sbin:$temp/minio/bin
+PATH=$temp/current-python/bin:$temp/tools:$PATH:$temp/llama/bin:$temp/nginx/usr/sbin:$temp/minio/bin
 export PIP_BREAK_SYSTEM_PACKAGES=1
 
 fetch_history() {
   if [ "$(git rev-parse --is-shallow-repository)" = true ]; then git fetch --quiet --unshallow; fi
+}
+
+# The pins are for this version. Debian's own Python is older.
+install_current_python() {
+  if python3 -c 'import sys; sys.exit(sys.version_info[:2] != (3, 15))'; then return; fi
+  micromamba create --yes --prefix "$temp/current-python" --channel conda-forge python=3.15 pip
+}
+
+# The oldest version that python/pyproject.toml allows, with the last NumPy for it.
+install_oldest_python() {
+  micromamba create --yes --prefix "$temp/oldest-python" --channel conda-forge python=3.10 pip
+  PIP_CONSTRAINT='' "$temp/oldest-python/bin/pip" install --quiet --no-compile \
+    cloudpickle==3.1.2 joblib==1.6.0 numpy==2.2.6 pytest==9.2.0 tqdm==4.70.2
 }
 
 install_debian_packages() {
@@ -24,11 +37,10 @@ install_debian_packages() {
   for program in "${programs[@]}"; do command -v "$program"; done
 }
 
-# Installs a missing program from PyPI. It gets an environment of its own, because the tools and the AWS CLI need
-# different versions of botocore.
+# Installs the pinned version of a program from PyPI. It gets an environment of its own, because the tools and the AWS CLI
+# need different versions of botocore.
 install_python_tool() {
   local program=$1 package=$2
-  if command -v "$program"; then return; fi
   python3 -m venv "$temp/$program"
   "$temp/$program/bin/pip" install --quiet --no-compile "$package"
   mkdir -p "$temp/tools"
@@ -42,7 +54,7 @@ install_python_packages() {
   # MiniStack 1.6.4 never completes the stack of our test. This release requires its own version of botocore.
   grep -v '^botocore=' "$PIP_CONSTRAINT" > "$temp/ministack-versions.txt"
   PIP_CONSTRAINT=$temp/ministack-versions.txt install_python_tool ministack ministack==1.5.33
-  install_python_tool moto_server 'moto[server]'
+  command -v moto_server || install_python_tool moto_server 'moto[server]'
   python3 -c 'import boto3, cloudpickle' 2> /dev/null || python3 -m pip install --quiet boto3 cloudpickle
 }
 

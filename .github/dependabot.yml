@@ -11,7 +11,7 @@ updates:
       minor:
         update-types: [minor, patch]
     ignore:
-      # Nodes and functions on AWS have Node.js 24, so our code must not use the types of a later version.
+      # Nodes have Node.js 24, so our code must not use the types of a later version.
       - dependency-name: "@types/node"
         update-types: ["version-update:semver-major"]
   - package-ecosystem: github-actions

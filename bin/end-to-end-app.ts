@@ -121,7 +121,7 @@ export function timerStack(input: TimerInput, app = new App()): Stack {
   const timer = new lambda.Function(stack, 'Timer', {
     code: lambda.Code.fromAsset(input.codeFolder),
     handler: 'index.handler',
-    runtime: lambda.Runtime.NODEJS_24_X,
+    runtime: lambda.Runtime.NODEJS_26_X,
     memorySize: 512,
     timeout: Duration.minutes(2),
     environment: { RUN: run, DEADLINE: deadline },

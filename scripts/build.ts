@@ -43,7 +43,7 @@ const common: BuildOptions = {
   bundle: true,
   platform: 'node',
   format: 'esm',
-  // Nodes and functions on AWS have this version, and a rehearsal can use it too.
+  // Nodes have this version, and a rehearsal can use it too.
   target: 'node24',
   // ESM builds of the SDK make the bundles 33% to 50% smaller.
   mainFields: ['module', 'main'],

@@ -52,7 +52,8 @@ export class FallbackFunction extends Construct {
       ...options,
       code: lambda.Code.fromAsset(bundleFolder(this, `lambda/${bundle}`)),
       handler: 'index.handler',
-      runtime: lambda.Runtime.NODEJS_24_X,
+      // The oldest supported CDK has no constant for it. Later ones list it for all Regions in `aws-cdk-lib/region-info`.
+      runtime: new lambda.Runtime('nodejs26.x', lambda.RuntimeFamily.NODEJS),
       architecture: lambda.Architecture.ARM_64,
       role,
       logGroup,

@@ -115,7 +115,12 @@ function pullImages({ images, region }: NodeSetup): readonly string[] {
  */
 const INSTALL_WITH_SYSTEM_PACKAGES = `e=$(retry dnf install -yq --allowerasing $packages 2>&1) || fail "dnf: \${e##*Error: }"`;
 
-/** A custom image can contain Node.js. Amazon Linux installs it from its repositories, which are S3 buckets. */
+/**
+ * A custom image can contain Node.js. Amazon Linux installs it from its repositories, which are S3 buckets. The agent stays
+ * with version 24, because that is the newest one that Amazon Linux 2023 documents, and a missing package fails each boot.
+ *
+ * @see https://docs.aws.amazon.com/linux/al2023/ug/nodejs.html
+ */
 const installPackages = (setup: NodeSetup): readonly string[] => [
   'packages="" names=""',
   'need() { command -v $1 >/dev/null || { packages+=" $2" names+=", $3"; }; }',

@@ -128,13 +128,13 @@ describe('queues', () => {
 });
 
 describe('functions', () => {
-  it('creates four functions with Node.js 24 and the cluster name', () => {
+  it('creates four functions with Node.js 26 and the cluster name', () => {
     const functions = Object.values(template.findResources('AWS::Lambda::Function')).map(
       ({ Properties }) => Properties,
     );
     expect(functions).toHaveLength(4);
     for (const { Runtime, Handler, Environment } of functions) {
-      expect({ Runtime, Handler }).toEqual({ Runtime: 'nodejs24.x', Handler: 'index.handler' });
+      expect({ Runtime, Handler }).toEqual({ Runtime: 'nodejs26.x', Handler: 'index.handler' });
       expect(Environment.Variables.SYNKTI_CLUSTER).toBe('web');
     }
   });
