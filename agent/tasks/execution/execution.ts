@@ -9,16 +9,23 @@
  * may also do in any earlier phase.
  */
 
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { brokenFilesText, changedInputsText, overLimitText } from '@synkti/core/tasks/queue/checkpoints/ways-on';
 import { homeOf, sourceOf } from '@synkti/core/tasks/queue/continuation/continuation';
+import { hasAutomaticCheckpoints } from '@synkti/core/tasks/queue/files/task-folders';
 import { type CheckpointRef, taskKey } from '@synkti/core/tasks/queue/task';
 import { violatedRule } from '@synkti/core/tasks/rules';
+import type { Versions } from '@synkti/core/tasks/versions/versions';
 import type { WorkerEvent } from '@synkti/core/tasks/worker/port';
 import { messageOf } from '@synkti/core/text/error-message';
 import { SecretMask } from '@synkti/core/text/secret-mask';
 import type { WallMs } from '@synkti/core/time';
 import { readQuotableTail } from '../../drivers/log-file.ts';
 import { Unavailable } from '../bucket/download.ts';
+import { Checkpoints } from '../checkpoint/checkpoint.ts';
+import { readMarker } from '../checkpoint/marker.ts';
+import { SaveRequests } from '../checkpoint/save-requests.ts';
 import { blocked, NEEDLESS, type SaveResult } from '../checkpoint/save-result.ts';
 import type { Saver } from '../checkpoint/saver.ts';
 import { readDiskSpace } from '../files/disk-space.ts';
@@ -30,7 +37,6 @@ import type { Program, ProgramExit } from '../program/program.ts';
 import { type CommandWrapper, createMountWrapper, occupy, runningDir, vacate } from '../program/stable-paths.ts';
 import { VISIBLE_HOME } from '../suspend/sandbox.ts';
 import { PinsUnavailable } from '../versions/pin-store.ts';
-import { ExecutionCheckpoints } from './execution-checkpoints.ts';
 import {
   createFolders,
   createOutputFolder,
@@ -52,16 +58,19 @@ import {
 } from './execution-program.ts';
 import { ExecutionStreams } from './execution-streams.ts';
 import { failedStart, withDiskProblem } from './full-disk.ts';
-import { withMask } from './masked-options.ts';
 import { Monitor } from './monitor.ts';
 import { notifyProgram } from './notify-hook.ts';
 import { StartFailed } from './pending-container.ts';
 import { describeOrigin } from './restore-state.ts';
 import { type ExitWithResult, withResultFile } from './result-file.ts';
 import { startSuspendable } from './suspendable.ts';
-import { type KeepRequest, WorkFolder } from './work-folder.ts';
+import { type InitialState, type KeepRequest, WorkFolder } from './work-folder.ts';
 
 type TaskStarted = Extract<WorkerEvent, { readonly type: 'task-started' }>;
+
+const MAX_SKIPPED_TEXT = 300;
+const VERSION_CHECK_MS = 30_000;
+const MAX_PROBLEM_TEXT = 1_000;
 
 export class Execution {
   readonly addNote = (text: string): void => this.#notes.add(text);
@@ -79,14 +88,22 @@ export class Execution {
   readonly #inputs: ExecutionInputs;
   readonly #workFolder: WorkFolder;
   readonly #models: SharedModels;
-  readonly #saves: ExecutionCheckpoints;
   readonly #streams: ExecutionStreams;
   /** The ID of the user that is reserved for the program, or null if it runs as the agent's user or in a container. */
   #user: number | null = null;
   /** The running program. It is null before the program starts and after it ends. */
   #program: Program | null = null;
   #containerRemoval: Program['removed'];
-  #checkpoints: Saver | null = null;
+  /** True once the program's exit is being judged, after which the checkpoints can no longer stop it. */
+  #hasExited = false;
+  /** Why the agent has stopped the program, or null if it has not. */
+  #problem: string | null = null;
+  /** Saves the started program: its checkpoints, or its image if it can be suspended. */
+  #saver: Saver | null = null;
+  #checkpoints: Checkpoints | null = null;
+  /** They are urged before the program is told to save or to stop, so that its next save is not skipped. */
+  #saveRequests: SaveRequests | undefined;
+  #versionTimer: NodeJS.Timeout | undefined;
   #monitor: Monitor | null = null;
   /** The shortest timeout of all stop requests, or infinity if there has been none. */
   #stopTimeoutMs = Number.POSITIVE_INFINITY;
@@ -114,24 +131,36 @@ export class Execution {
     this.#folders = this.#foldersWithHome(hasOwnUser ? join(runningDir(stateDir), homeOf(spec)) : undefined);
     this.#visibleFolders = this.#isProcess ? this.#folders : containerFolders(spec);
     this.#workFolder = new WorkFolder(this.#options, this.#folders, this.#inputs, signal);
-    this.#saves = new ExecutionCheckpoints(this.#options, this.#folders, this.#inputs.versions);
     this.#streams = new ExecutionStreams(this.#options, this.#folders, signal);
     this.#finished = this.#runAndReportEnd();
   }
 
   /** Asks the program to write a checkpoint before the deadline, and tells the worker if it cannot be reached. */
   async notify(deadlineMs: WallMs): Promise<void> {
+    const { spec, fencingToken, log, onEvent } = this.#options;
+    const [task, program] = [this.#task, this.#program];
+    const method = spec.checkpoint?.notify ?? ({ by: 'none' } as const);
     this.#isNotified = true;
-    this.#saves.urge();
-    await notifyProgram(this.#program, { ...this.#options, deadlineMs, signal: this.#abortController.signal }, () => {
-      this.#isNotified = false;
-    });
+    this.#saveRequests?.urge();
+    void program?.commands?.onTaskStopping();
+    const request = { task, deadlineMs, signal: this.#abortController.signal };
+    const unanswered = await notifyProgram(program, method, request).catch((error) => ({
+      reason: messageOf(error),
+      mayHaveArrived: false,
+    }));
+    const names = program?.notifiedNames() ?? [];
+    if (unanswered === null && names.length > 0) onEvent({ type: 'task-signaled', task, fencingToken, names });
+    if (unanswered === null) return;
+    const { reason, mayHaveArrived } = unanswered;
+    if (!mayHaveArrived) this.#isNotified = false;
+    log('warn', 'task-not-notified', { task, fencingToken, by: method.by, why: reason });
+    onEvent({ type: 'task-not-notified', task, fencingToken, ...(mayHaveArrived && { mayHaveArrived }) });
   }
 
   /** Stops the program and kills it after the timeout. If no program is running, it cancels the preparation. */
   stop(timeoutMs: number, suspends = false): void {
     this.#stopTimeoutMs = Math.min(this.#stopTimeoutMs, timeoutMs);
-    this.#saves.urge();
+    this.#saveRequests?.urge();
     void this.#program?.commands?.onTaskStopping();
     if (this.#program === null) this.#abortController.abort();
     else this.#program.stop(this.#stopTimeoutMs, suspends);
@@ -139,18 +168,18 @@ export class Execution {
 
   async save(seq: number, deadlineMs: number): Promise<SaveResult> {
     if (this.#options.spec.checkpoint?.isUnsaved) return NEEDLESS;
-    if (this.#checkpoints === null) return blocked('the task has no checkpoint folder, or has not started');
-    return (await Promise.all([this.#checkpoints.save(seq, deadlineMs), this.#monitor?.saves?.beforeCommit()]))[0];
+    if (this.#saver === null) return blocked('the task has no checkpoint folder, or has not started');
+    return (await Promise.all([this.#saver.save(seq, deadlineMs), this.#monitor?.saves?.beforeCommit()]))[0];
   }
 
   /** Starts to upload the output folder, and reports the outcome as an event. */
   saveOutput(prefix: string): void {
     const { fencingToken, onEvent } = this.#options;
-    this.#checkpoints?.onProgramSucceeded?.(false);
+    this.#saver?.onProgramSucceeded?.(false);
     this.#outputUpload = this.#workFolder.saveOutput(prefix, this.#visibleFolders).then(async (result) => {
       await this.#streams.saveStdout();
       await this.#notes.flush();
-      if (result.ok) this.#checkpoints?.onProgramSucceeded?.(true);
+      if (result.ok) this.#saver?.onProgramSucceeded?.(true);
       onEvent(outputEvent(result, { task: this.#task, fencingToken }));
     });
   }
@@ -165,7 +194,7 @@ export class Execution {
   }
 
   async prune(keep: readonly CheckpointRef[]): Promise<void> {
-    await this.#checkpoints?.prune(keep).catch((error) => this.#warn('checkpoint-not-pruned', messageOf(error)));
+    await this.#saver?.prune(keep).catch((error) => this.#warn('checkpoint-not-pruned', messageOf(error)));
   }
 
   /** Starts to upload all of the program's log that is still on disk. */
@@ -206,8 +235,8 @@ export class Execution {
     await this.#streams.close();
     await this.#workFolder.close();
     this.#models.release();
-    await this.#saves.close();
-    await this.#checkpoints?.close();
+    await this.#stopCheckpointWatch();
+    await this.#saver?.close();
     await this.#notes.flush();
     await this.#containerRemoval;
     const problem = this.#hasHome ? await removeFolders(this.#folders, users, engine) : null;
@@ -257,7 +286,7 @@ export class Execution {
     const { dataBytes } = this.#inputs;
     const use = { ...this.#options, folders, user: this.#user, dataBytes, freeBytesAtStart: this.#freeBytesAtStart };
     this.#containerRemoval = program.removed;
-    const ended = await this.#saves.finish(await program.ended, this.#wasStopped);
+    const ended = await this.#finishCheckpoints(await program.ended);
     const exit = await withDiskProblem(await this.#inputs.withDataProblem(ended), use, program.removed);
     return withResultFile(exit, { ...use, streams: this.#streams }, this.#abortController.signal);
   }
@@ -291,7 +320,9 @@ export class Execution {
     const hubCache = privateHubCache(this.#options, prepared);
     if (user !== null && hubCache !== null) await this.#models.start({ hubCache, user, home: folders.home });
     if (signal.aborted) throw new Error('the task was stopped before its start');
-    this.#saves.prepare();
+    // This must precede the handover of the folders to the task.
+    if (spec.checkpoint !== null && !spec.checkpoint.isUnsaved)
+      this.#saveRequests = new SaveRequests(folders.markerFolder);
     const initial = await this.#workFolder.handOver(user);
     this.#freeBytesAtStart = (await readDiskSpace(folders.root)).freeBytes;
     const started = await startProgram(
@@ -302,8 +333,8 @@ export class Execution {
     );
     if (!started.ok) throw new StartFailed(started.error);
     const program = started.value;
-    const saver = this.#saves.start({ ...prepared, program, initial, addToLog: this.addToLog });
-    this.#onProgramStarted(program, saver, describeOrigin(initial.origin ?? null));
+    this.#startCheckpoints(program, initial);
+    this.#onProgramStarted(program, this.#checkpoints, describeOrigin(initial.origin ?? null));
     return program;
   }
 
@@ -352,6 +383,90 @@ export class Execution {
     return program;
   }
 
+  /** Connects the checkpoints to the started program, if the task has any, and fails a task that they cannot protect. */
+  #startCheckpoints(program: Program, initial: InitialState): void {
+    const [options, folders, requests] = [this.#options, this.#folders, this.#saveRequests];
+    if (requests === undefined) return;
+    const { spec, fencingToken, log, onEvent } = options;
+    const [task, visibleFolders] = [this.#task, this.#visibleFolders];
+    const own = { checkpointFolder: folders.checkpointFolder, visibleFolder: visibleFolders.checkpointFolder };
+    const whole = { checkpointFolder: folders.workFolder, visibleFolder: visibleFolders.workFolder };
+    const checkpoints = new Checkpoints({
+      ...options,
+      ...folders,
+      ...initial,
+      ...(hasAutomaticCheckpoints(spec) ? { ...whole, unconfirmed: own } : own),
+      task: spec,
+      requests,
+      checkVersions: () => this.#checkVersions(),
+      resumePattern: spec.checkpoint?.resume?.pattern,
+      writers: program.writers,
+      mayPause: spec.checkpoint?.pause === true,
+      onNoReflinks: () => this.#warn('checkpoint-no-reflinks', 'the file system has no reflinks'),
+      onOverLimit: (reason) => {
+        if (spec.requires?.includes('exactSaves')) this.#fail(overLimitText(reason, spec));
+      },
+      onNote: this.addToLog,
+      onSkipped: (paths) =>
+        log('warn', 'checkpoint-skipped', { task, files: paths.join(' ').slice(0, MAX_SKIPPED_TEXT) }),
+    });
+    [this.#program, this.#checkpoints] = [program, checkpoints];
+    const change = this.#inputs.versions.expect(initial.origin?.manifest.details.versions);
+    if (change !== null) this.#fail(changedInputsText(change, spec), 0);
+    // A model shows only once the program has loaded it.
+    this.#versionTimer = setInterval(() => void this.#checkVersions(), VERSION_CHECK_MS).unref();
+    requests.serve(async (request, isAwaited) => {
+      if (await checkpoints.takeAwaited(request, isAwaited))
+        onEvent({ type: 'task-marked', task, fencingToken, progress: null });
+    });
+  }
+
+  /** Stops the program, and fails the task without a retry. */
+  #fail(problem: string, timeoutMs = this.#options.spec.stopTimeoutMs): void {
+    if (this.#program === null || this.#hasExited) return;
+    this.#problem ??= problem;
+    this.#program.stop(timeoutMs);
+  }
+
+  /** Returns the exit of the ended program, which is a failure if the task must not count as done. */
+  async #finishCheckpoints(exit: ProgramExit): Promise<ProgramExit> {
+    const wasStopped = this.#wasStopped;
+    if (this.#checkpoints !== null) await this.#checkVersions();
+    this.#hasExited = true;
+    await this.#stopCheckpointWatch();
+    if (this.#options.spec.checkpoint?.isUnsaved) await this.#reportCheckpointUse();
+    const refusal = this.#saveRequests?.readProblem()?.slice(0, MAX_PROBLEM_TEXT) ?? null;
+    // The program's own traceback has the refusal.
+    if (this.#problem === null && refusal !== null && exit.exitCode !== 0)
+      return { ...exit, cause: 'unsafe load', isPermanent: true };
+    const problem = this.#problem ?? refusal;
+    if (problem !== null) return { ...failed(problem), ...(problem === refusal && { cause: 'unsafe load' }) };
+    if (wasStopped || this.#checkpoints === null) return exit;
+    if (exit.exitCode !== 0) return (await this.#checkpoints.hasNewMatch()) ? { ...exit, hasState: true } : exit;
+    const broken = await this.#checkpoints.findBroken();
+    return broken.length === 0 ? exit : { ...failed(brokenFilesText(broken, this.#options.spec)), hasState: true };
+  }
+
+  async #stopCheckpointWatch(): Promise<void> {
+    clearInterval(this.#versionTimer);
+    await this.#saveRequests?.close();
+  }
+
+  /** Returns the versions that the task has used. If they are not those of its checkpoint, it fails the task, and returns null. */
+  async #checkVersions(): Promise<Versions | null> {
+    const { versions, change } = await this.#inputs.versions.check();
+    if (change !== null) this.#fail(changedInputsText(change, this.#options.spec), 0);
+    return change === null ? versions : null;
+  }
+
+  /** Lets a rehearsal learn from its plain run whether the program saves at all. */
+  async #reportCheckpointUse(): Promise<void> {
+    const { fencingToken, onEvent } = this.#options;
+    const names = await readdir(this.#folders.checkpointFolder).catch(() => []);
+    const marker = await readMarker(this.#folders.markerPath).catch(() => null);
+    if (names.length > 0 || marker !== null) onEvent({ type: 'task-can-save', task: this.#task, fencingToken });
+  }
+
   async #createEmptyFolders(): Promise<void> {
     const { cache, users, engine } = this.#options;
     // The task has not used anything yet, so it cannot be the cause of a failure here.
@@ -373,11 +488,11 @@ export class Execution {
     return mount;
   }
 
-  #onProgramStarted(program: Program, checkpoints: Saver | null, start: Pick<TaskStarted, 'origin' | 'restart'>): void {
+  #onProgramStarted(program: Program, saver: Saver | null, start: Pick<TaskStarted, 'origin' | 'restart'>): void {
     const { spec, subject, fencingToken, restore, log, onEvent } = this.#options;
     const task = this.#task;
     this.#program = program;
-    this.#checkpoints = checkpoints;
+    this.#saver = saver;
     // A stop request may have arrived while the program was starting.
     if (this.#stopTimeoutMs < Number.POSITIVE_INFINITY) this.stop(this.#stopTimeoutMs);
     subject?.onStarted({ spec, program, notes: this.#notes, folders: this.#folders, visible: this.#visibleFolders });
@@ -385,7 +500,7 @@ export class Execution {
     log('info', 'task-started', { task, fencingToken, warm: this.#inputs.isWarm, restored });
     onEvent({ type: 'task-started', task, fencingToken, ...start, start: this.#inputs.timer.finish() });
     const { listWritten } = this.#workFolder;
-    this.#monitor = new Monitor({ ...this.#options, ...this.#folders, task, program, checkpoints, listWritten });
+    this.#monitor = new Monitor({ ...this.#options, ...this.#folders, task, program, checkpoints: saver, listWritten });
   }
 
   #foldersWithHome(home: string | undefined): ExecutionFolders & TaskFolders {
@@ -397,3 +512,29 @@ export class Execution {
     this.#options.log('warn', code, { task: this.#task, why: reason });
   }
 }
+
+/**
+ * Returns options that add each secret of an execution to its mask, and apply that to the execution's events. Their
+ * texts can name what the program has chosen, such as a file, and reach the lease and EventBridge.
+ */
+function withMask(options: ExecutionOptions, mask: SecretMask): ExecutionOptions {
+  const { readSecret, access, onEvent } = options;
+  return {
+    ...options,
+    async readSecret(reference) {
+      const secret = await readSecret(reference);
+      if (secret.ok) mask.add(secret.value);
+      return secret;
+    },
+    ...(access && {
+      async access(...request) {
+        const granted = await access(...request);
+        if (granted.ok) mask.add(granted.value.environment.AWS_CONTAINER_AUTHORIZATION_TOKEN ?? '');
+        return granted;
+      },
+    }),
+    onEvent: (event) => onEvent(mask.hideInFields(event)),
+  };
+}
+
+const failed = (problem: string): ProgramExit => ({ exitCode: null, signal: null, problem, isPermanent: true });

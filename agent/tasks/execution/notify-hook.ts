@@ -1,12 +1,10 @@
 /** Tells a task about a drain by sending a signal, or a POST request to its HTTP hook. */
 
-import { type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
-import { messageOf } from '@synkti/core/text/error-message';
+import type { TaskSpec } from '@synkti/core/tasks/queue/task';
 import type { WallMs } from '@synkti/core/time';
 import { SECOND_MS } from '@synkti/core/units';
 import { sendHttpRequest } from '../../base/http-client.ts';
 import type { Program } from '../program/program.ts';
-import type { ExecutionContext } from './execution-options.ts';
 
 /** These errors prove that the request did not reach a handler. */
 const UNREACHABLE_CODES = /^(ECONNREFUSED|EHOSTUNREACH|ENETUNREACH)$/;
@@ -27,38 +25,8 @@ interface Unanswered {
   readonly mayHaveArrived: boolean;
 }
 
-/**
- * Notifies the program by the task's method, and tells the worker how that went.
- * @param onMissed is called first if the program has certainly not got the notification
- */
-export async function notifyProgram(
-  program: Program | null,
-  {
-    spec,
-    fencingToken,
-    log,
-    onEvent,
-    deadlineMs,
-    signal,
-  }: ExecutionContext & Pick<HookRequest, 'deadlineMs' | 'signal'>,
-  onMissed: () => void,
-): Promise<void> {
-  const [task, method] = [taskKey(spec), spec.checkpoint?.notify ?? ({ by: 'none' } as const)];
-  void program?.commands?.onTaskStopping();
-  const unanswered = await send(program, method, { task, deadlineMs, signal }).catch(
-    (error): Unanswered => ({ reason: messageOf(error), mayHaveArrived: false }),
-  );
-  const names = program?.notifiedNames() ?? [];
-  if (unanswered === null && names.length > 0) onEvent({ type: 'task-signaled', task, fencingToken, names });
-  if (unanswered === null) return;
-  const { reason, mayHaveArrived } = unanswered;
-  if (!mayHaveArrived) onMissed();
-  log('warn', 'task-not-notified', { task, fencingToken, by: method.by, why: reason });
-  onEvent({ type: 'task-not-notified', task, fencingToken, ...(mayHaveArrived && { mayHaveArrived }) });
-}
-
 /** Returns null if a handler may have got the notification. The method `none` reaches none. */
-async function send(
+export async function notifyProgram(
   program: Program | null,
   method: NonNullable<TaskSpec['checkpoint']>['notify'],
   request: Omit<HookRequest, 'host' | 'url'>,
