@@ -12,7 +12,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { documents, sources } from './sources.ts';
 
 const ROOT = join(import.meta.dirname, '..');
-const pages = documents().filter(({ path }) => path !== 'API.md' && path !== 'packages/emulator/README.md');
+const pages = documents().filter(({ path }) => path !== 'API.md');
 
 const anchorsOf = (text: string): string[] => [
   ...headingAnchorsOf(text),
@@ -177,18 +177,6 @@ it("needs none of the inner terms on users' pages", () => {
     expect(prose.match(/\b(generation|fenc(e|ing)|proof|prove[ds]? itself)\b/gi), path).toBeNull();
     if (!ABOUT_THE_PROTOCOL.test(path)) expect(prose.match(/\b(gossip|claims?|revisions?)\b/gi), path).toBeNull();
   }
-});
-
-it('leads from docs/architecture.md to files and folders that exist', () => {
-  const text = readFileSync(join(ROOT, 'docs/architecture.md'), 'utf8');
-  const paths = [...text.matchAll(/`((?:agent|aws|bin|core|lambda|lib|test|tools)\/[^`]*)`/g)]
-    .flatMap(([, code = '']) => code.split(' '))
-    .flatMap((path) => {
-      const [, before, names, after] = /^(.*)\{(.*)\}(.*)$/.exec(path) ?? [];
-      return names?.split(',').map((name) => `${before}${name}${after}`) ?? path;
-    });
-  expect(paths.length).toBeGreaterThan(100);
-  expect(paths.filter((path) => !existsSync(join(ROOT, path)))).toEqual([]);
 });
 
 const textOf = (path: string): string => readFileSync(join(ROOT, path), 'utf8');

@@ -1,5 +1,5 @@
 /** Reads the source files of this project for tests that check the code itself. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
@@ -38,14 +38,15 @@ function pathsUnder(folder: string): string[] {
     .sort();
 }
 
-/** The documents that users read. */
+export const packageReadmes = (): string[] =>
+  globSync(['{core,core/tasks,aws,agent,lambda,lib}/README.md', 'packages/*/README.md'], { cwd: ROOT }).sort();
+
+/** The documents that users and contributors read. */
 export const documents = (): Source[] =>
-  ['README.md', 'CONTRIBUTING.md', 'SECURITY.md', 'API.md', 'packages/emulator/README.md', ...markdownIn('docs')].map(
-    (path) => ({
-      path,
-      text: readFileSync(join(ROOT, path), 'utf8'),
-    }),
-  );
+  ['README.md', 'CONTRIBUTING.md', 'SECURITY.md', 'API.md', ...packageReadmes(), ...markdownIn('docs')].map((path) => ({
+    path,
+    text: readFileSync(join(ROOT, path), 'utf8'),
+  }));
 
 const markdownIn = (folder: string): string[] =>
   readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' })
