@@ -10,11 +10,11 @@ import { SynktiCluster } from './cluster.ts';
 import type { MonitoringOptions } from './cluster-props.ts';
 import { FileSource } from './files.ts';
 import { LoadBalancing } from './load-balancing.ts';
-import { FallbackMetrics } from './monitoring/metrics.ts';
-import { affinityAdvice, allowRelay, relayWithAffinity } from './relay-affinity.ts';
+import { FallbackMetrics, RELAY_NAMESPACE } from './monitoring/metrics.ts';
+import { allow } from './policy.ts';
 import { duration, instanceTypes } from './validation/cdk-types.ts';
 import { LOAD_BALANCING, monitoring } from './validation/cluster-types.ts';
-import { report } from './validation/finding.ts';
+import { type Finding, report } from './validation/finding.ts';
 import { publicModelProblems } from './validation/public-models.ts';
 import { deregistrationDelayMs } from './validation/targets.ts';
 import { boolean, checkTypes, having, number, objectOf, required, text } from './validation/types.ts';
@@ -87,6 +87,9 @@ export interface AnswerRelayProps {
    */
   readonly monitoring?: MonitoringOptions;
 }
+
+/** agent/relay/peers.ts listens on this port. */
+const HINT_PORT = 7948;
 
 /**
  * A relay between clients and the engines of an LLM. If an engine fails during an answer, the relay continues
@@ -238,3 +241,42 @@ const ANSWER_RELAY = objectOf<AnswerRelayProps>({
   reasoningEnd: text,
   monitoring,
 });
+
+/** What a relay needs to call the nodes of its engines directly: their addresses, a way to them, and a port for hints. */
+function relayWithAffinity(options: ProcessOptions, engines: SynktiCluster): Workload {
+  const listNodes = allow(
+    'ListEngines',
+    ['elasticloadbalancing:DescribeTargetHealth', 'ec2:DescribeInstances'],
+    ['*'],
+    {
+      wildcards: 'Elastic Load Balancing and EC2 do not support resource ARNs for Describe actions.',
+    },
+  );
+  const publishErrors = allow('PublishEngineErrors', ['cloudwatch:PutMetricData'], ['*'], {
+    conditions: { StringEquals: { 'cloudwatch:namespace': RELAY_NAMESPACE } },
+    wildcards: 'CloudWatch limits PutMetricData by a namespace instead of a resource ARN.',
+  });
+  const hasAlarm = engines._deployment.wantsServerErrorAlarm;
+  const environment = {
+    ...options.environment,
+    ENGINES_TARGET_GROUP: engines.targetGroups[0]?.targetGroupArn ?? '',
+    ...(hasAlarm && { ENGINES_CLUSTER: engines.clusterName }),
+  };
+  const access = hasAlarm ? [listNodes, publishErrors] : [listNodes];
+  return Workload.process({ ...options, environment, peerPorts: [ec2.Port.udp(HINT_PORT)] })._withAccess(access);
+}
+
+/** The rule goes into the relay's stack, because that depends on the stack of the engines. */
+function allowRelay(relay: SynktiCluster, engines: SynktiCluster): void {
+  const { port } = engines._props.workload;
+  if (port !== undefined) engines.securityGroup.addIngressRule(relay.securityGroup, ec2.Port.tcp(port), 'Relays', true);
+}
+
+function* affinityAdvice({ targetGroups, _props: { workload } }: SynktiCluster): Generator<Finding> {
+  if (targetGroups.length > 1) {
+    yield [
+      'synkti:affinityRules',
+      `With affinity, chat, completions, Messages, and Responses go to the workload ${workload.name}, whatever the listener's rules say. If another workload must get some of them, remove affinity.`,
+    ];
+  }
+}

@@ -5,55 +5,50 @@ import {
   type aws_events as events,
   aws_iam as iam,
   Lazy,
+  RemovalPolicy,
   Stack,
   type aws_s3 as s3,
   type aws_secretsmanager as secretsmanager,
   type aws_sqs as sqs,
-  type aws_ssm as ssm,
+  aws_ssm as ssm,
+  Token,
 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
-import {
-  addLifecycleResources,
-  allowVolumeKey,
-  bucketRemovalPolicy,
-  type ClusterParts,
-  chooseInstanceTypes,
-  createFallback,
-  createNodePolicy,
-  createSpecParameter,
-  grantAgentPermissions,
-  launcherPolicies,
-  type NodeSettings,
-  resolveClusterName,
-  resolveNodeSettings,
-} from './cluster-phases.ts';
+import { agentAsset } from './bundles.ts';
+import { resolveCapacity } from './capacity.ts';
 import type { ISynktiCluster, SynktiClusterProps } from './cluster-props.ts';
 import { readSecretsPermission } from './cluster-secrets.ts';
 import { Deployment } from './deployment.ts';
 import { clusterRule } from './events.ts';
-import { withStartTimeouts } from './failover.ts';
-import type { Fallback } from './fallback/fallback.ts';
-import type { FallbackFunction } from './fallback/function.ts';
-import type { ChosenTypes } from './fallback/slots.ts';
+import { reconcileInterval, withStartTimeouts } from './failover.ts';
+import { Fallback } from './fallback/fallback.ts';
+import type { ProofWait } from './fallback/proof.ts';
+import { bucketContents, type ChosenTypes, chosenTypes, slotsResource } from './fallback/slots.ts';
+import { withImageArchitecture } from './images.ts';
 import { ImportedCluster, publishAttributes } from './imported-cluster.ts';
 import { type Bound, LoadBalancing } from './load-balancing.ts';
+import { resolveMachine, volumeLimits } from './machine.ts';
 import { ClusterMetrics, FallbackMetrics } from './monitoring/metrics.ts';
 import { monitor } from './monitoring/monitoring.ts';
+import { defaultClusterName, specParameterName } from './names.ts';
 import { withBalancerHealthPort } from './node/balancer-health-port.ts';
 import { BootContents } from './node/boot-contents.ts';
+import { keepNodePermissions } from './node/former-permissions.ts';
+import { allowImageVolumes } from './node/image-volume.ts';
 import { gossipGroup, nodeLaunchTemplate, templateDigest } from './node/launch-template.ts';
-import { TargetPermissions } from './node/node-permissions.ts';
+import { nodePermissions, outputPermission, TargetPermissions } from './node/node-permissions.ts';
 import { allowPeerPorts } from './node/peer-ports.ts';
 import { StoredVariables } from './node/stored-variables.ts';
+import { grantVolumeKey } from './node/volume-key.ts';
 import { WorkloadAccess } from './node/workload-access.ts';
 import { grantInspectTasks, grantManageSecrets, grantOperate, grantRead } from './operators.ts';
+import type { NodeSettings } from './own-cluster.ts';
 import { addPermissions } from './policy.ts';
 import { RelayedEngines } from './relayed-engines.ts';
-import { allowQueueLength, describeScaling, type Scaling, writtenScaling } from './scaling.ts';
+import { allowQueueLength, describeScaling, failoverDefaults, type Scaling, writtenScaling } from './scaling.ts';
 import { specJson } from './spec-json.ts';
 import { isSpecTooLong, specFits } from './spec-size.ts';
 import { clusterBucket, gossipKey, keepBucket, keepsTasks, LOG_RETENTION } from './storage.ts';
-import { defaultSubnets } from './subnets.ts';
 import { expireTasks, grantSubmit, reconcilerTaskPermissions, taskPermissions } from './tasks.ts';
 import { validateCluster } from './validation/cluster.ts';
 import { ALARM, CLUSTER, checkScaling, LOAD_BALANCING, WORKLOAD } from './validation/cluster-types.ts';
@@ -109,7 +104,9 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
   /** @internal */
   public readonly _deployment: Deployment;
   readonly #subnets: ec2.SubnetSelection;
-  readonly #largestVCpus: number | undefined;
+  /** The selected subnets, with one in each zone. */
+  readonly #nodeSubnets: readonly ec2.ISubnet[];
+  readonly #nodes: NodeSettings;
   readonly #bucket: s3.Bucket;
   readonly #policy: iam.Policy;
   readonly #metrics: ClusterMetrics | undefined;
@@ -118,14 +115,14 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
   readonly #scaling: Scaling[] = [];
   readonly #boot = new BootContents();
   readonly #targetPermissions: TargetPermissions;
-  readonly #reconcilerPolicy: iam.Policy;
   readonly #access: WorkloadAccess;
   readonly #variables: StoredVariables;
   readonly #chosenTypes: ChosenTypes | undefined;
-  readonly #interruption: FallbackFunction;
+  readonly #fallback: Fallback;
 
   constructor(scope: Construct, id: string, props: SynktiClusterProps) {
     super(scope, id);
+    // The order of these steps determines the order of resources and policy statements in the template.
     report(this, checkTypes(this.node.path, props, CLUSTER));
     this._props = props;
     this.#subnets = props.subnets ?? defaultSubnets(this, props.vpc);
@@ -141,30 +138,37 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     this.connections = this.securityGroup.connections;
 
     // The launch template and the spec, which together describe the nodes.
-    const { subnets } = props.vpc.selectSubnets({ ...this.#subnets, onePerAz: true });
-    const nodes = resolveNodeSettings(this, props, subnets.length);
-    this.#largestVCpus = nodes.capacity.largestVCpus;
-    this.launchTemplate = this.#createLaunchTemplate(nodes);
-    this.specParameter = createSpecParameter(this, () => this.#spec(nodes, subnets));
+    this.#nodeSubnets = props.vpc.selectSubnets({ ...this.#subnets, onePerAz: true }).subnets;
+    const agent = agentAsset(this);
+    const options = withImageArchitecture(props.capacity ?? {}, props.workload);
+    const capacity = resolveCapacity(options, props.workload, this.#nodeSubnets.length);
+    const machine = resolveMachine(props.machine ?? {}, capacity, props.workload);
+    this.#nodes = { agent, capacity, machine };
+    this.launchTemplate = this.#createLaunchTemplate();
+    this.specParameter = this.#createSpecParameter();
     publishAttributes(this, this);
-    this.#policy = createNodePolicy(this);
+    this.#policy = this.#createNodePolicy();
     this._deployment = new Deployment(this, this.#policy);
 
     // The functions that act when no agent does.
-    const fallback = createFallback(this, nodes.capacity, subnets, this.#bucket);
-    this.#interruption = fallback.interruption;
-    this.#reconcilerPolicy = fallback.reconciler.policy;
+    const fallback = this.#createFallback();
+    this.#fallback = fallback;
     this.deadLetterQueue = fallback.deadLetters;
 
     // Permissions, which depend on the instance types.
-    const parts: ClusterParts = { ...nodes, subnets, bucket: this.#bucket, nodePolicy: this.#policy, fallback };
-    allowVolumeKey(this, parts);
-    this.#chosenTypes = chooseInstanceTypes(this, parts);
-    grantAgentPermissions(this, parts, this.#chosenTypes);
-    this.#targetPermissions = new TargetPermissions(this.#policy, launcherPolicies(fallback), this.#reconcilerPolicy);
+    const launchers = launcherPolicies(fallback);
+    if (machine.volumeKey !== undefined) {
+      grantVolumeKey(this, machine.volumeKey, [this.#policy, ...launchers, fallback.lifecycle.policy]);
+    }
+    const { requirements, architecture } = capacity;
+    this.#chosenTypes =
+      requirements === undefined
+        ? undefined
+        : chosenTypes(this, fallback, requirements, architecture, this.#nodeSubnets);
+    this.#grantAgentPermissions();
+    this.#targetPermissions = new TargetPermissions(this.#policy, launchers, fallback.reconciler.policy);
     this.#access = new WorkloadAccess(this, this.#policy);
-    const asked = (test: typeof specFits) => (): boolean =>
-      test(Stack.of(this), this.#spec(nodes, subnets), nodes.capacity);
+    const asked = (test: typeof specFits) => (): boolean => test(Stack.of(this), this.#spec(), capacity);
     this.#variables = new StoredVariables(this, this.#policy, fallback.lifecycle, asked(specFits));
     this._deployment.yieldTo(asked(isSpecTooLong));
 
@@ -173,28 +177,99 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     const main = this.#add(props.workload, props.loadBalancing ?? defaultLoadBalancing(props.workload), this);
     this.loadBalancer = main.loadBalancer;
     this.listener = main.listener;
-    this._deployment.bind(addLifecycleResources(this, parts), fallback.lifecycle.policy);
+    this._deployment.bind(this.#addLifecycleResources(), fallback.lifecycle.policy);
 
     // Monitoring and validation.
     this.#metrics = main.targetGroup === undefined ? undefined : new ClusterMetrics(main.targetGroup);
     this.#fallbackMetrics = new FallbackMetrics(this.clusterName);
-    this.#watch(nodes, subnets, fallback);
+    this.#watch();
   }
 
-  #createLaunchTemplate(nodes: NodeSettings): ec2.LaunchTemplate {
+  #createLaunchTemplate(): ec2.LaunchTemplate {
     return nodeLaunchTemplate(this, {
-      ...nodes.machine,
+      ...this.#nodes.machine,
       cluster: this.clusterName,
       role: this.role,
       securityGroup: this.securityGroup,
       // This runs at synth, when the interruption function exists.
-      userData: () => this.#boot.userData(this, nodes, this.#interruption.handler.functionName),
+      userData: () => this.#boot.userData(this, this.#nodes, this.#fallback.interruption.handler.functionName),
     });
   }
 
+  #createSpecParameter(): ssm.StringParameter {
+    return new ssm.StringParameter(this, 'Spec', {
+      parameterName: specParameterName(this.clusterName),
+      description: `Spec (desired state) of the Synkti cluster ${this.clusterName}`,
+      // Many capacity pools and workloads can exceed the 4 KB of a standard parameter.
+      tier: ssm.ParameterTier.INTELLIGENT_TIERING,
+      // This runs at synth, when all workloads have been added.
+      stringValue: Lazy.string({ produce: () => this.#spec() }),
+    });
+  }
+
+  /**
+   * Creates the agents' policy, which is still empty. It cannot be the role's default policy, because the launch template
+   * depends on that one, and this one depends on the launch template.
+   */
+  #createNodePolicy(): iam.Policy {
+    const policy = new iam.Policy(this, 'NodePolicy');
+    this.role.attachInlinePolicy(policy);
+    // Agents act on the spec as soon as they read it, so their permissions must exist.
+    this.specParameter.node.addDependency(policy);
+    return policy;
+  }
+
+  #createFallback(): Fallback {
+    const props = this._props;
+    const { capacity } = this.#nodes;
+    return new Fallback(this, {
+      subnets: this.#nodeSubnets,
+      retention: props.logRetention ?? LOG_RETENTION,
+      emptiesBucket: bucketRemovalPolicy(props) === RemovalPolicy.DESTROY,
+      findsTypes: capacity.requirements !== undefined,
+      reconcileInterval: reconcileInterval({ ...failoverDefaults(props.scaling, capacity), ...props.failover }),
+      lease: props.lease,
+      startsWithTasks: props.scaling !== undefined && capacity.min === 0 ? this.#bucket : undefined,
+    });
+  }
+
+  /** Grants the permissions that agents need regardless of their workloads. */
+  #grantAgentPermissions(): void {
+    const { agent, capacity, machine } = this.#nodes;
+    const instanceTypes = this.#chosenTypes?.names ?? capacity.types.map((type) => type.toString());
+    const { maxTaskDiskGiB } = capacity;
+    const volume = maxTaskDiskGiB === undefined ? undefined : volumeLimits(machine, maxTaskDiskGiB);
+    const permissions = nodePermissions(
+      this,
+      this.#nodeSubnets,
+      { instanceTypes, volume },
+      this.#fallback.interruption,
+    );
+    addPermissions(this.#policy, ...permissions, agent.permission);
+    keepNodePermissions(this, this.#policy, permissions);
+    const { workloadLogGroup } = this._props;
+    if (workloadLogGroup !== undefined) addPermissions(this.#policy, outputPermission(workloadLogGroup));
+    if (machine.imageSnapshots) this.specParameter.node.addDependency(allowImageVolumes(this));
+  }
+
+  /** Adds the custom resources for the bucket's contents and for the slots, which the lifecycle function handles. */
+  #addLifecycleResources(): ProofWait {
+    const [bucket, fallback] = [this.#bucket, this.#fallback];
+    const writers = [
+      this.#policy,
+      ...launcherPolicies(fallback),
+      ...(bucket.policy === undefined ? [] : [bucket.policy]),
+    ];
+    const functions = [fallback.interruption, fallback.termination, fallback.reconciler].map(({ handler }) => handler);
+    const inputs = [this.specParameter, this.launchTemplate, this.node.findChild('Attributes')];
+    bucketContents(this, fallback, bucket, [...writers, ...functions, ...inputs]);
+    const network = this.#nodeSubnets.map((subnet) => subnet.internetConnectivityEstablished);
+    return slotsResource(this, fallback, network);
+  }
+
   /** Creates the alarms and the dashboard, and validates the cluster at synth. */
-  #watch(nodes: NodeSettings, subnets: readonly ec2.ISubnet[], functions: Fallback): void {
-    const { capacity, machine } = nodes;
+  #watch(): void {
+    const { capacity, machine } = this.#nodes;
     const props = this._props;
     const watched = {
       desired: props.scaling === undefined ? capacity.desired : undefined,
@@ -204,7 +279,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
       bootTimeout: withStartTimeouts(props.failover ?? {}, this._workloads).bootTimeout,
       onDemandBase: capacity.onDemandBase,
       hasZoneShare: (capacity.maxZoneSpotPercent ?? 100) < 100 && capacity.onDemandAfter !== 0,
-      functions,
+      functions: this.#fallback,
       fallback: this.#fallbackMetrics,
       balancer: this.#metrics,
     };
@@ -213,12 +288,12 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
       props,
       capacity,
       machine,
-      subnets,
+      subnets: this.#nodeSubnets,
       workloads: this._workloads,
       registered: this.#registered,
       scaling: this.#scaling,
       deployment: this._deployment,
-      spec: () => this.#spec(nodes, subnets),
+      spec: () => this.#spec(),
     });
   }
 
@@ -235,7 +310,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
   public addScaling(target: Scaling): void {
     report(this, checkScaling(target));
     this.#scaling.push(target);
-    allowQueueLength(target, [this.#policy, this.#reconcilerPolicy]);
+    allowQueueLength(target, [this.#policy, this.#fallback.reconciler.policy]);
   }
 
   /**
@@ -331,7 +406,8 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
   }
 
   #add(given: Workload, loadBalancing: LoadBalancing, scope: Construct): Bound {
-    const workload = this.#largestVCpus === undefined ? given : given._forVCpus(this.#largestVCpus);
+    const { largestVCpus } = this.#nodes.capacity;
+    const workload = largestVCpus === undefined ? given : given._forVCpus(largestVCpus);
     const bound = loadBalancing._bind({
       cluster: this,
       scope,
@@ -347,7 +423,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     const tasks = workload._tasks;
     if (tasks !== undefined) {
       addPermissions(this.#policy, ...taskPermissions(this.bucket, tasks), readSecretsPermission(this));
-      addPermissions(this.#reconcilerPolicy, ...reconcilerTaskPermissions(this.bucket));
+      addPermissions(this.#fallback.reconciler.policy, ...reconcilerTaskPermissions(this.bucket));
       expireTasks(this.#bucket, tasks);
       if (keepsTasks(this._props, workload)) keepBucket(this, this.#bucket);
     }
@@ -359,7 +435,8 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     return bound;
   }
 
-  #spec({ capacity, machine }: NodeSettings, subnets: readonly ec2.ISubnet[]): string {
+  #spec(): string {
+    const { capacity, machine } = this.#nodes;
     return specJson(Stack.of(this), {
       cluster: this.clusterName,
       capacity,
@@ -368,7 +445,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
       chosenTypes: this.#chosenTypes?.json,
       launchTemplate: this.launchTemplate,
       templateDigest: templateDigest(this.launchTemplate, this.securityGroup),
-      subnets,
+      subnets: this.#nodeSubnets,
       workloads: this.#variables.workloads.map((written) => this._engines.withFlag(written)),
       failover: withStartTimeouts(this._props.failover ?? {}, this._workloads),
       deployment: this._deployment.written,
@@ -396,3 +473,39 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
 
 const defaultLoadBalancing = (workload: Workload): LoadBalancing =>
   workload.port === undefined ? LoadBalancing.none() : LoadBalancing.ownBalancer();
+
+/**
+ * Returns the subnets of a cluster whose app selects none.
+ * @throws Error if the VPC has no such subnets, because the CDK's own message does not name the option
+ */
+function defaultSubnets(cluster: Construct, vpc: ec2.IVpc): ec2.SubnetSelection {
+  const selection = { subnetType: ec2.SubnetType.PRIVATE_WITH_EGRESS };
+  try {
+    vpc.selectSubnets(selection);
+  } catch (cause) {
+    throw new Error(
+      `${cluster.node.path}: The VPC has no private subnets with a route to the internet, for example because natGateways is 0. Add a NAT gateway, or set subnets, such as { subnetType: ec2.SubnetType.PUBLIC }.`,
+      { cause },
+    );
+  }
+  return selection;
+}
+
+function resolveClusterName(cluster: Construct, props: SynktiClusterProps): string {
+  const name = props.clusterName ?? defaultClusterName(cluster);
+  // Names of parameters, tags, and IAM permissions contain the cluster name, and other stacks use it.
+  if (Token.isUnresolved(name)) {
+    throw new Error(`${cluster.node.path}: clusterName is a token. Use a literal name, which is known at synth.`);
+  }
+  return name;
+}
+
+const bucketRemovalPolicy = (props: SynktiClusterProps): RemovalPolicy =>
+  props.removalPolicy ?? (keepsTasks(props, props.workload) ? RemovalPolicy.RETAIN : RemovalPolicy.DESTROY);
+
+/** Returns the policies of the functions that replace lost nodes. The lifecycle function launches the first ones. */
+const launcherPolicies = ({ interruption, termination, reconciler }: Fallback): iam.Policy[] => [
+  interruption.policy,
+  termination.policy,
+  reconciler.policy,
+];

@@ -7,12 +7,12 @@ import {
   aws_iam as iam,
   Stack,
   type aws_s3 as s3,
+  Token,
   Validations,
 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
 import { addRule } from './listener-rule.ts';
 import { closeUnprotectedPaths, isPublicListener, protectedConditions } from './model-paths.ts';
-import { targetHealthCheck } from './target-health.ts';
 import { duration } from './validation/cdk-types.ts';
 import { report, within } from './validation/finding.ts';
 import {
@@ -26,6 +26,7 @@ import {
   required,
 } from './validation/types.ts';
 import type { Workload } from './workload.ts';
+import type { CommandHealthCheck, HealthCheck } from './workload-options.ts';
 
 /** Health check and deregistration of the nodes in a load balancer. */
 export interface TargetOptions {
@@ -94,6 +95,11 @@ const LISTENER_OPTIONS = objectOf<ListenerOptions>({
   ...TARGET_OPTIONS,
 });
 const TARGET_GROUP = having('targetGroupArn', 'an elbv2.ITargetGroup');
+
+/** The ranges that AWS accepts. The lower ends are also our defaults, because they detect a failed node soonest. */
+const CHECK_TIMEOUT_S = [2, 120] as const;
+const CHECK_FAILURES = [2, 10] as const;
+const MIN_CHECK_INTERVAL_S = 5;
 
 /**
  * The source of a workload's requests.
@@ -322,3 +328,32 @@ function nodeTargets(
   if (options.deregistrationDelay === undefined) withDefaultDelay.add(group);
   return group;
 }
+
+/**
+ * Derives the health check of a target group from that of its workload, so that both agree on a slow response.
+ *
+ * @param interval the interval that the user chose for the load balancer
+ */
+function targetHealthCheck(
+  check: HealthCheck | CommandHealthCheck | undefined,
+  interval: Duration | undefined,
+): elbv2.HealthCheck {
+  const timeoutS = clamped(CHECK_TIMEOUT_S, secondsOf(check?.timeout));
+  // AWS requires an interval that is longer than the timeout.
+  const intervalS = Math.max(secondsOf(interval) ?? MIN_CHECK_INTERVAL_S, timeoutS + 1);
+  return {
+    path: check?.path ?? '/',
+    ...(check?.port === undefined ? {} : { port: String(check.port) }),
+    interval: interval?.isUnresolved() === true ? interval : Duration.seconds(intervalS),
+    timeout: Duration.seconds(timeoutS),
+    healthyThresholdCount: 2,
+    unhealthyThresholdCount: clamped(CHECK_FAILURES, check?.unhealthyAfter),
+    healthyHttpCodes: '200-399',
+  };
+}
+
+const secondsOf = (duration: Duration | undefined): number | undefined =>
+  duration === undefined || duration.isUnresolved() ? undefined : duration.toSeconds({ integral: false });
+
+const clamped = ([least, most]: readonly [number, number], value: number | undefined): number =>
+  value === undefined || Token.isUnresolved(value) ? least : Math.min(most, Math.max(least, Math.ceil(value)));

@@ -5,8 +5,18 @@ import type {
   aws_sqs as sqs,
 } from 'aws-cdk-lib';
 import type { Construct } from 'constructs';
+import type { AgentAsset } from './bundles.ts';
+import type { Capacity } from './capacity.ts';
 import type { ISynktiCluster, SynktiClusterProps } from './cluster-props.ts';
+import type { Machine } from './machine.ts';
 import type { Workload } from './workload.ts';
+
+/** Describes the cluster's nodes, with all defaults applied. */
+export interface NodeSettings {
+  readonly agent: AgentAsset;
+  readonly capacity: Capacity;
+  readonly machine: Machine;
+}
 
 /** What the parts of a cluster know of it. Imported clusters have none of these parts. */
 export interface OwnCluster extends Construct, ISynktiCluster {

@@ -5,7 +5,7 @@ import { type Hints, parseHints } from '@synkti/core/relay/affinity/hints';
 import { isObject, jsonIn } from '@synkti/core/text/json';
 import type { Log } from '../base/log.ts';
 
-/** lib/relay-affinity.ts opens this port. */
+/** lib/answer-relay.ts opens this port. */
 export const HINT_PORT = 7948;
 
 export interface PeerOptions {

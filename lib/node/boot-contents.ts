@@ -1,8 +1,7 @@
 import { Duration, Stack, type aws_s3 as s3 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
-import type { NodeSettings } from '../cluster-phases.ts';
 import { ecrLocation, importRepository } from '../images.ts';
-import type { OwnCluster } from '../own-cluster.ts';
+import type { NodeSettings, OwnCluster } from '../own-cluster.ts';
 import type { Permission } from '../policy.ts';
 import { keepVersions } from '../storage.ts';
 import { deregistrationDelayMs } from '../validation/targets.ts';

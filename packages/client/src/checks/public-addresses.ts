@@ -45,7 +45,7 @@ export function subnetsWithoutAddress(resources: readonly NetworkResource[]): st
     .map(({ name }) => name);
 }
 
-/** Checks for a proxy (lib/node/first-commands.ts), or an address that the app has added to the launch template. */
+/** Checks for a proxy (lib/node/user-data.ts), or an address that the app has added to the launch template. */
 function hasOwnWayOut({ properties }: NetworkResource): boolean {
   const { UserData } = (properties.LaunchTemplateData ?? {}) as { readonly UserData?: unknown };
   const script = typeof UserData === 'string' ? Buffer.from(UserData, 'base64').toString() : textOf(UserData);

@@ -38,7 +38,7 @@ export interface Fetch {
 }
 
 const BOOT_COMMANDS = '/etc/synkti/boot-commands';
-/** By the file that lib/node/first-commands.ts writes. */
+/** By the file that lib/node/user-data.ts writes. */
 const SKIPPED: Readonly<Record<string, string>> = {
   [BOOT_COMMANDS]: 'The nodes do not run machine.bootCommands. To run them, add --boot.',
   '/etc/synkti/proxy.env': 'The nodes do not use machine.proxy.',
