@@ -5,9 +5,10 @@ import {
   ElasticLoadBalancingV2Client,
   RegisterTargetsCommand,
 } from '@aws-sdk/client-elastic-load-balancing-v2';
+import type { S3Client } from '@aws-sdk/client-s3';
 import { GetParameterCommand, SSMClient } from '@aws-sdk/client-ssm';
 import { AssumeRoleCommand, STSClient } from '@aws-sdk/client-sts';
-import type { CallOf, CloudCalls, NodeCalls } from '@synkti/core/cloud/calls';
+import { type CallOf, type CloudCalls, lockKey, type NodeCalls } from '@synkti/core/cloud/calls';
 import { RELEASE_KEY } from '@synkti/core/release/record';
 import { countedSpec, withDeregistrationDelay } from '@synkti/core/spec/spec';
 import { MIB } from '@synkti/core/units';
@@ -15,7 +16,6 @@ import { readAlarms } from './alarms.ts';
 import { callerOf, type Handlers, within } from './calls.ts';
 import { type ClientConfig, type Credentials, clientOptions, clientPool } from './client.ts';
 import { ec2Calls, ec2Client } from './ec2.ts';
-import { lockCalls } from './locks.ts';
 import { startFunction } from './post.ts';
 import { regional } from './regions.ts';
 import { putText, readText, s3Calls, s3Client } from './s3.ts';
@@ -26,6 +26,8 @@ import { countMessages, sqsClient } from './sqs.ts';
 const MAX_OBJECT_BYTES = 2 * MIB;
 
 export type Cloud = ReturnType<typeof createCloud>;
+
+const MAX_LOCK_BYTES = 4_096;
 
 /**
  * Makes the calls that core/cloud/calls.ts defines.
@@ -140,3 +142,10 @@ async function assumeRole(
     client.destroy();
   }
 }
+
+/** Calls for the locks of singletons, in the cluster's bucket: see core/node/replicas/singleton-lock.ts. */
+const lockCalls = (client: () => S3Client): Pick<Handlers<NodeCalls>, 'readLock' | 'writeLock'> => ({
+  readLock: ({ bucket, workload }, options) => readText(client(), bucket, lockKey(workload), MAX_LOCK_BYTES, options),
+  writeLock: ({ bucket, workload, body, etag }, options) =>
+    putText(client(), bucket, lockKey(workload), body, etag, options),
+});

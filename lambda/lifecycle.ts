@@ -6,8 +6,11 @@
  * The function responds to CloudFormation even if it fails, because a stack that gets no response is blocked.
  */
 
+import { createHash } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { deploymentCalls } from '@synkti/aws/fallback/deployment-calls';
 import { runScript } from '@synkti/aws/fallback/run';
+import { fetchFrom } from '@synkti/aws/signed-call';
 import { call } from '@synkti/core/cloud/script';
 import { readClusterWithRetries } from '@synkti/core/fallback/cluster-snapshot';
 import {
@@ -19,7 +22,7 @@ import {
 } from '@synkti/core/fallback/deployment';
 import { keepLargerSize } from '@synkti/core/fallback/kept-size';
 import { assess } from '@synkti/core/fallback/outcome';
-import type { RetryOptions } from '@synkti/core/fallback/retry';
+import { type RetryOptions, withRetries } from '@synkti/core/fallback/retry';
 import {
   type BucketContents,
   emptyBucketResponse,
@@ -39,17 +42,17 @@ import {
 } from '@synkti/core/fallback/stack';
 import { whyTooOld } from '@synkti/core/releases';
 import { readTypeRequirements } from '@synkti/core/sizes/allowed-types';
+import { Field, parsed } from '@synkti/core/spec/field';
 import { sizeOverrideText } from '@synkti/core/spec/size-override';
 import { specParameterName } from '@synkti/core/spec/spec';
+import { parseVariables, variablesInProperty, variablesKey, variablesText } from '@synkti/core/spec/variables';
 import { messageOf } from '@synkti/core/text/error-message';
 import { after, type Context, earliest, type MonoMs } from '@synkti/core/time';
 import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
 import { reportDeployment } from './deployment-events.ts';
 import { callDeadline, type HandlerParts, type LambdaContext, lambdaHandler, ownCluster, readCluster } from './host.ts';
 import { reportResponse, succeedDuringRollback, waitForProof } from './proof.ts';
-import { putResponse } from './stack-response.ts';
 import { countActionResults } from './telemetry.ts';
-import { storeVariables } from './variables.ts';
 
 /** How long a deployment retries its calls. If launches still fail by then, the agents and the reconciler take over. */
 const RETRY_MS = 5 * MINUTE_MS;
@@ -64,6 +67,10 @@ const DELETION_READ_MS = MINUTE_MS;
 const RESPONSE_RESERVE_MS = 45 * SECOND_MS;
 
 type SendResponse = (url: string, body: string) => Promise<void>;
+
+const MAX_RESPONSE_ATTEMPTS = 4;
+const RESPONSE_TIMEOUT_MS = 10 * SECOND_MS;
+const RESPONSE_BACKOFF_MS = 500;
 
 export const createLifecycleHandler =
   (parts: HandlerParts, sendResponse: SendResponse = putResponse) =>
@@ -232,3 +239,57 @@ const retryOptions = (context: LambdaContext, start: Context): RetryOptions => (
 const workDeadline = (context: LambdaContext, ctx: Context): MonoMs => callDeadline(context, ctx, RESPONSE_RESERVE_MS);
 
 export const handler = lambdaHandler('lifecycle', createLifecycleHandler, deploymentCalls);
+
+/**
+ * Uploads the response for a custom resource to the presigned S3 URL at which CloudFormation expects it. It retries with
+ * backoff, because a stack that gets no response is blocked for an hour.
+ * @throws Error from the last attempt if all of them fail
+ */
+export async function putResponse(url: string, body: string): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await putOnce(new URL(url), body);
+    } catch (error) {
+      if (attempt === MAX_RESPONSE_ATTEMPTS) throw error;
+      await sleep(RESPONSE_BACKOFF_MS * 2 ** (attempt - 1));
+    }
+  }
+}
+
+async function putOnce(url: URL, body: string): Promise<void> {
+  // The URL was signed for an empty content type.
+  const headers = { 'content-type': '' };
+  const { ok, status } = await fetchFrom(url, {
+    method: 'PUT',
+    headers,
+    body,
+    signal: AbortSignal.timeout(RESPONSE_TIMEOUT_MS),
+  });
+  if (!ok) throw new Error(`S3 rejected the response for CloudFormation with status ${status}`);
+}
+
+/**
+ * Handles the custom resource that stores a workload's environment variables in the bucket when they do not fit into
+ * the spec. The object's key contains their digest, which the spec then refers to: see core/spec/variables.ts.
+ *
+ * @param options how long to retry the write, because the function's permission may not have propagated yet
+ */
+async function storeVariables(
+  parts: HandlerParts,
+  { type, contents, programs }: StackRequest,
+  options: RetryOptions,
+): Promise<StackResponse> {
+  if (type === 'Delete') return succeeded('No action is necessary.');
+  if (contents === null) return failed('The property Bucket is missing.');
+  const text = parsed(() => variablesText(variablesInProperty(new Field('Programs', programs))));
+  if (!text.ok) return failed(text.error);
+  // Parse the text as the nodes will, so that a value that they would reject fails the deployment instead.
+  const checked = parseVariables(text.value);
+  if (!checked.ok) return failed(checked.error);
+  const digest = createHash('sha256').update(text.value).digest('hex');
+  const object = { bucket: contents.bucket, key: variablesKey(digest), body: text.value };
+  const write = withRetries(() => call({ op: 'putObject', ...object }), options);
+  const written = await runScript(write, parts);
+  if (!written.ok) return failed(`Cannot write ${object.key}: ${written.error.code}: ${written.error.message}`);
+  return { ...succeeded(`The variables are in ${object.key}.`), data: { Digest: digest } };
+}

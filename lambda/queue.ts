@@ -13,9 +13,8 @@ import { type InstanceEvent, readEvent } from '@synkti/core/fallback/event';
 import type { FallbackResult } from '@synkti/core/fallback/functions';
 import { assess } from '@synkti/core/fallback/outcome';
 import { publishEvents } from '@synkti/core/fallback/publish';
-import { after } from '@synkti/core/time';
-import { SECOND_MS } from '@synkti/core/units';
-import { ForeignInstances } from './foreign-instances.ts';
+import { after, type MonoMs } from '@synkti/core/time';
+import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
 import { callDeadline, type HandlerParts, type LambdaContext, readCluster } from './host.ts';
 import { countActionResults, countTermination } from './telemetry.ts';
 
@@ -53,6 +52,15 @@ interface Batch {
   readonly interrupted: ReadonlySet<string>;
   readonly options: ActionOptions;
 }
+
+/** The size of the cache. Events for the account's other instances arrive in bursts. */
+const MAX_FOREIGN_INSTANCES = 2_000;
+/**
+ * How long an instance counts as foreign. EC2 can take up to 180 s to list a new node by its tags, so an early event
+ * can put one of our own nodes in the cache. The function then ignores that node's interruption notice until the entry
+ * expires. A lower value shortens that window, but causes more lookups.
+ */
+const FOREIGN_TTL_MS = MINUTE_MS;
 
 /** Fails a message so that SQS delivers it again. After repeated failures, it goes to the dead-letter queue. */
 class TryAgain extends Error {
@@ -206,4 +214,32 @@ async function scheduleRedelivery(
   if (receiptHandle === undefined || queue === undefined) return;
   const outcome = await runScript(call({ op: 'returnMessage', queue, receipt: receiptHandle, afterSeconds }), parts);
   if (!outcome.ok) parts.telemetry.log('warn', 'message-not-returned', { error: outcome.error });
+}
+
+/**
+ * A cache of instances that do not belong to the cluster. EC2's events carry no tags, so the functions receive them for
+ * all instances in the account. The cache saves reading the cluster again for each event about the same instance.
+ */
+export class ForeignInstances {
+  /** When each entry expires, by instance ID. A Map keeps its insertion order, so the oldest entry comes first. */
+  readonly #expiryMs = new Map<string, MonoMs>();
+
+  has(instanceId: string, nowMs: MonoMs): boolean {
+    const expiryMs = this.#expiryMs.get(instanceId);
+    return expiryMs !== undefined && expiryMs > nowMs;
+  }
+
+  add(instanceId: string, nowMs: MonoMs): void {
+    // Deleting first moves an existing entry to the end.
+    this.#expiryMs.delete(instanceId);
+    this.#expiryMs.set(instanceId, after(nowMs, FOREIGN_TTL_MS));
+    for (const oldest of this.#expiryMs.keys()) {
+      if (this.#expiryMs.size <= MAX_FOREIGN_INSTANCES) break;
+      this.#expiryMs.delete(oldest);
+    }
+  }
+
+  get size(): number {
+    return this.#expiryMs.size;
+  }
 }

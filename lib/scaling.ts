@@ -185,7 +185,7 @@ export type WrittenScaling = Pick<ScalingSpec, 'min' | 'max' | 'targets' | 'sqs'
 };
 
 /**
- * The stored list of targets cannot be empty, and does not hold the target for SQS. core/spec/sqs-target.ts removes this.
+ * The stored list of targets cannot be empty, and does not hold the target for SQS. core/spec/spec.ts removes this.
  */
 const PLACEHOLDER = { metric: 'gpu', perNode: 100, placeholder: true } as const;
 

@@ -3,15 +3,17 @@
  * each one returns a `DockerResult`.
  *
  * This file sends the requests and negotiates the API version. The calls themselves are in docker-images.ts,
- * docker-containers.ts, docker-networks.ts, docker-exec.ts, and docker-attach.ts.
+ * docker-containers.ts, docker-networks.ts, and docker-exec.ts.
  *
  * @see https://docs.docker.com/reference/api/engine/
  */
+
+import { request } from 'node:http';
+import type { Duplex } from 'node:stream';
 import { failure, success } from '@synkti/core/result';
 import { MIB } from '@synkti/core/units';
 import { type HttpResponse, sendHttpRequest } from '../base/http-client.ts';
 import { nodeMask } from '../base/node-mask.ts';
-import { openAttachment } from './docker-attach.ts';
 import { DEFAULT_TIMEOUT_MS, type DockerCall, type DockerResult } from './docker-call.ts';
 import { containerCalls } from './docker-containers.ts';
 import { execCall } from './docker-exec.ts';
@@ -97,3 +99,29 @@ function describeFailure({ status, body, problem }: HttpResponse, method: string
   }
   return `Docker responded to ${method} ${path} with status ${status}: ${message}`;
 }
+
+/**
+ * Connects to a container's standard streams. Unlike Docker's log, such a connection passes all bytes as they are.
+ *
+ * Resolves with the connection, which is paused until it gets a listener for its data.
+ */
+const openAttachment = (socketPath: string, path: string): Promise<DockerResult<Duplex>> =>
+  new Promise((resolve) => {
+    const headers = { connection: 'Upgrade', upgrade: 'tcp' };
+    const outgoing = request({ socketPath, host: 'localhost', method: 'POST', path, headers, agent: false });
+    const timer = setTimeout(() => fail(0, 'no answer'), DEFAULT_TIMEOUT_MS);
+    function fail(status: number, reason: string): void {
+      clearTimeout(timer);
+      resolve(failure({ status, message: `Docker cannot connect the container's streams: ${reason}` }));
+      outgoing.destroy();
+    }
+    outgoing
+      .on('upgrade', (_, socket, head) => {
+        clearTimeout(timer);
+        socket.on('error', () => {}).unshift(head);
+        resolve(success(socket));
+      })
+      .on('response', ({ statusCode = 0 }) => fail(statusCode, `status ${statusCode}`))
+      .on('error', (error) => fail(0, error.message))
+      .end();
+  });

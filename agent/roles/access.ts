@@ -5,15 +5,16 @@
  * SDK to them.
  */
 import { once } from 'node:events';
-import type { AddressInfo, Server } from 'node:net';
+import { type AddressInfo, connect, createServer, type Server } from 'node:net';
 import { join } from 'node:path';
+import { pipeline } from 'node:stream';
 import type { Cloud } from '@synkti/aws/cloud';
+import { isLoopbackName } from '@synkti/core/loopback';
 import { failure, type Result, success } from '@synkti/core/result';
 import { messageOf } from '@synkti/core/text/error-message';
 import type { Log } from '../base/log.ts';
 import { nodeMask } from '../base/node-mask.ts';
 import { createEcsEndpoint, type EcsEndpoint } from './ecs-endpoint.ts';
-import { createEmulatorForwarder } from './emulator-forwarder.ts';
 import { CONTAINER_PATH, createEndpoint, secretHostName } from './endpoint.ts';
 import { createCredentialsProvider } from './renewal.ts';
 import { loadRole, type RoleCredentials, type SavedRole, saveRole } from './saved.ts';
@@ -234,4 +235,18 @@ async function listen(server: Server, host: string, port: number): Promise<Addre
 function valueOrThrow<T>(result: Result<T>): T {
   if (!result.ok) throw new Error(result.error);
   return result.value;
+}
+
+/**
+ * In a rehearsal, the AWS emulator listens on loopback, which a container with its own network cannot reach. Returns a
+ * server that forwards connections to the emulator, or null if the endpoint is not on loopback, as on AWS.
+ */
+function createEmulatorForwarder(endpoint: string | undefined): Server | null {
+  const url = endpoint !== undefined && URL.canParse(endpoint) ? new URL(endpoint) : null;
+  if (url === null || !isLoopbackName(url.hostname)) return null;
+  return createServer({ noDelay: true }, (container) => {
+    const emulator = connect({ host: url.hostname, port: Number(url.port), noDelay: true });
+    // An error closes both sockets, and the SDK in the container reports it.
+    pipeline(container, emulator, container, () => {});
+  });
 }

@@ -13,9 +13,10 @@ import type { Spec, TasksWorkload, WorkloadSpec } from '@synkti/core/spec/spec';
 import { MAX_TAIL } from '@synkti/core/tasks/queue/task';
 import { nodeMask } from '../base/node-mask.ts';
 import { createDockerDriver } from '../drivers/docker.ts';
+import { withoutStatus } from '../drivers/docker-call.ts';
 import type { Driver, DriverContext } from '../drivers/driver.ts';
 import { readMaskedEnd, recentLogs } from '../drivers/log-file.ts';
-import { reachableAddress } from '../drivers/node-address.ts';
+import { localHost, reachableAddress } from '../drivers/node-address.ts';
 import { createProcessDriver } from '../drivers/process.ts';
 import { logNames } from '../drivers/sidecars.ts';
 import type { GossipSocket } from '../gossip/gossip-socket.ts';
@@ -26,10 +27,10 @@ import { createWorkloads, type Workloads } from '../host/workloads.ts';
 import { type Config, createDockerClient } from '../machine/config.ts';
 import type { Gpus } from '../machine/usage.ts';
 import type { UtilizationReporter } from '../monitoring/utilization.ts';
-import type { WorkloadAccess } from '../roles/access.ts';
+import { createRoles, type WorkloadAccess } from '../roles/access.ts';
+import type { Variables } from '../roles/variables.ts';
 import { createTaskBridge, type TaskBridge } from '../tasks/bridge.ts';
 import { loadTasks } from '../tasks/load.ts';
-import { createNodeRoles } from './node-roles.ts';
 import type { Agent } from './runtime.ts';
 import { readSecret, workloadEnvironment } from './start.ts';
 import { createTaskSecretReader } from './task-secrets.ts';
@@ -222,3 +223,22 @@ function connectTaskWorker(
     });
   return createTaskBridge(load, onHealth);
 }
+
+/** Sets up the IAM roles of this node's workloads. Returns a function that finds a workload's access by its name. */
+const createNodeRoles = (
+  { config, identity, cloud, clock, log, shutdown }: Agent,
+  { workloads }: Pick<Spec, 'workloads'>,
+): ((name: string) => WorkloadAccess) =>
+  createRoles({
+    workloads,
+    instanceId: identity.instanceId,
+    cloud,
+    bridgeAddress: async () => withoutStatus(await createDockerClient(config).bridgeAddress()),
+    redirect: config.credentialsPort === null ? undefined : { host: localHost(config), port: config.credentialsPort },
+    inherited: process.env as Variables,
+    awsEndpoint: config.awsEndpoint,
+    stateDir: config.stateDir,
+    wallMs: () => clock().wallMs,
+    log: log.write,
+    shutdown,
+  });

@@ -11,12 +11,14 @@ import { isLocalType } from '@synkti/core/hardware/instance-sizes';
 import type { RunningTask } from '@synkti/core/node/port';
 import { sourceOf } from '@synkti/core/tasks/queue/continuation/continuation';
 import { taskKey } from '@synkti/core/tasks/queue/task';
-import type { WorkerEffect, WorkerEvent } from '@synkti/core/tasks/worker/port';
+import { parseNote, writeNote } from '@synkti/core/tasks/worker/drain/note';
+import type { PeerMessage, WorkerEffect, WorkerEvent } from '@synkti/core/tasks/worker/port';
 import type { WorkerSummary } from '@synkti/core/tasks/worker/summary';
 import { messageOf } from '@synkti/core/text/error-message';
 import type { Context } from '@synkti/core/time';
 import { HOUR_MS, SECOND_MS } from '@synkti/core/units';
 import { EventLoop } from '../base/event-loop.ts';
+import type { Log } from '../base/log.ts';
 import type { TransferProcesses } from '../transfer/processes.ts';
 import { createMeters } from './bucket/bandwidth.ts';
 import { createDownloader } from './bucket/download.ts';
@@ -29,7 +31,6 @@ import { dataDir } from './inputs/data.ts';
 import { createFolderCache } from './inputs/folder-cache.ts';
 import { createTaskImages } from './inputs/images.ts';
 import { Inspector } from './inspection/inspector.ts';
-import { decodeMessage, encodeMessage } from './peer-messages.ts';
 import { Preparations, type SharedExecutionOptions, withRetryAfterEarlyFill } from './prefetch.ts';
 import type { ProgramExit } from './program/program.ts';
 
@@ -388,3 +389,24 @@ export class TasksHost {
 }
 
 const executionName = (task: string, fencingToken: number): string => `${task}.${fencingToken}`;
+
+/** Returns the envelope in which a worker's message travels to a peer. It adds the ID of the sender. */
+export const encodeMessage = (from: string, message: PeerMessage): string =>
+  JSON.stringify({ from, note: writeNote(message) });
+
+/** Parses a peer's message and the ID of its sender. Returns null if the text is not a valid message. */
+function decodeMessage(
+  text: string,
+  log: Log['write'],
+): { readonly from: string; readonly message: PeerMessage } | null {
+  try {
+    const { from, note } = JSON.parse(text) as { from?: unknown; note?: unknown };
+    if (typeof from !== 'string' || !/^[a-z0-9-]{1,64}$/.test(from) || typeof note !== 'string') return null;
+    const parsed = parseNote(note);
+    if (parsed.ok) return { from, message: parsed.value };
+    log('debug', 'note-rejected', { from, why: parsed.error });
+    return null;
+  } catch {
+    return null;
+  }
+}

@@ -19,6 +19,7 @@ import type { Device } from '@synkti/core/sizes/gpus';
 import { volumeFor } from '@synkti/core/slots/volume';
 import type { Spec, TasksWorkload } from '@synkti/core/spec/spec';
 import { CRIU_PROBLEMS } from '@synkti/core/tasks/queue/keys';
+import { abilitiesKey, RENEW_ABILITIES_MS, writeAbilities } from '@synkti/core/tasks/queue/nodes/abilities';
 import { NEW_WORK_SIGNAL } from '@synkti/core/tasks/worker/port';
 import { admitIfSafe } from '@synkti/core/tasks/worker/queue/admission';
 import { messageOf } from '@synkti/core/text/error-message';
@@ -27,7 +28,6 @@ import { splitImage } from '../drivers/docker-images.ts';
 import { measureMachine, memoryForTasks } from '../machine/machine-size.ts';
 import type { Identity } from '../metadata/identity.ts';
 import { createTransferProcesses } from '../transfer/processes.ts';
-import { publishAbilities } from './abilities.ts';
 import { readBootTimes } from './boot.ts';
 import { createController } from './controller.ts';
 import { removeOrphanedExecutions } from './execution/execution-folders.ts';
@@ -72,6 +72,8 @@ interface LoadOptions
 }
 
 const STORE_TIMEOUT_MS = 10 * SECOND_MS;
+
+const ABILITIES_ATTEMPT_MS = 10 * SECOND_MS;
 
 /**
  * Creates the task worker and its host. Before that, it ends the executions that a previous agent left behind, tests
@@ -167,4 +169,14 @@ function isServiceImage({ workloads }: Spec, image: string): boolean {
     const serviceImage = workload.kind === 'container' ? splitImage(workload.image) : null;
     return serviceImage?.name === name && serviceImage.tag === tag;
   });
+}
+
+/**
+ * Uploads the list of this node's abilities (core/tasks/queue/nodes/abilities.ts), and keeps renewing it in the
+ * background. It resolves after the first attempt.
+ */
+export async function publishAbilities(node: Pick<TasksHostOptions, 'store' | 'nodeId' | 'workload'>): Promise<void> {
+  const body = writeAbilities(node.workload.inspection === true ? ['inspection'] : []);
+  const { ok } = await node.store.call({ op: 'put', key: abilitiesKey(node.nodeId), body }, ABILITIES_ATTEMPT_MS);
+  setTimeout(() => void publishAbilities(node), ok ? RENEW_ABILITIES_MS : ABILITIES_ATTEMPT_MS).unref();
 }

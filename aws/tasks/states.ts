@@ -11,9 +11,10 @@
  */
 import { createHash } from 'node:crypto';
 import { BOUNDS } from '@synkti/core/tasks/queue/fields';
-import { leaseKey, OPEN, type OpenEntry, openKey, parseOpenKey } from '@synkti/core/tasks/queue/keys';
+import { failedKey, leaseKey, OPEN, type OpenEntry, openKey, parseOpenKey } from '@synkti/core/tasks/queue/keys';
 import { taskFrom } from '@synkti/core/tasks/queue/submission';
 import {
+  type CheckpointRef,
   EXECUTION_VARIABLE,
   type Lease,
   parseTaskKey,
@@ -25,7 +26,6 @@ import {
 import { UserError } from '@synkti/core/text/user-error';
 import { wallMs } from '@synkti/core/time';
 import { inParallel } from '../parallel.ts';
-import { endEarlierRuns } from './earlier-runs.ts';
 import { endTask } from './end.ts';
 import { TaskHistory } from './history.ts';
 import { wordIn } from './ids.ts';
@@ -61,6 +61,13 @@ export interface StatesParts {
 
 /** The token of a waiting state, and the key of the open object. */
 type Waiting = Readonly<Record<'token' | 'open', string>>;
+
+interface EarlierRuns {
+  /** The lease of a run that is done, although the state did not get its result. */
+  readonly done: Lease | null;
+  /** The newest checkpoint of any run. */
+  readonly checkpoint: CheckpointRef | null;
+}
 
 /** Returns the first run of the state's task. @throws UserError if it is not valid, or if no node can run it */
 async function taskOf(parts: StatesParts, { task, execution, state, enteredTime }: StateStart): Promise<TaskSpec> {
@@ -198,3 +205,26 @@ async function waiting(store: QueueStore, key: string): Promise<Waiting | null> 
 }
 
 const digest = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 10);
+
+/**
+ * Cancels the runs before that of `spec` that have not ended, and finds out how the earlier attempts of the state ended.
+ * An attempt that Lambda throttled has submitted no run.
+ */
+async function endEarlierRuns(store: QueueStore, spec: TaskSpec, nowMs: number): Promise<EarlierRuns> {
+  const history = new TaskHistory(store);
+  for (let number = spec.run - 1; number >= 1; number--) {
+    const run = { id: spec.id, run: number };
+    let record: TaskView | undefined = readJournal((await store.get(failedKey(run)))?.body ?? '')[0];
+    let lease = record?.lease ?? (await endTask(store, run, nowMs)).lease;
+    // The lease of an archived run is deleted, so `endTask` has created an empty one.
+    if (record === undefined && lease.attempts.length === 0) {
+      const { runs } = await history.records(new Set([spec.id]), spec.submittedMs);
+      record = runs.findLast(({ key }) => key === taskKey(run));
+      lease = record?.lease ?? lease;
+    }
+    if (lease.state === 'done') return { done: lease, checkpoint: null };
+    const checkpoint = lease.checkpoint ?? record?.spec?.resume ?? null;
+    if (checkpoint !== null) return { done: null, checkpoint };
+  }
+  return { done: null, checkpoint: null };
+}

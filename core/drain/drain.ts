@@ -79,7 +79,7 @@ export interface DrainFacts {
 
 /** What the node should currently be doing. */
 export interface DrainActions {
-  /** Which targets to deregister. `served-elsewhere` selects those that other nodes have taken over: see node/drain/hand-over.ts. */
+  /** Which targets to deregister. `served-elsewhere` selects those that other nodes have taken over: see node/drain/draining.ts. */
   readonly deregister: 'none' | 'served-elsewhere' | 'all';
   /** The time that remains for the step `stop`, in ms, or null if that step is not running. */
   readonly stop: number | null;

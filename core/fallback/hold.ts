@@ -1,5 +1,5 @@
 /**
- * An interrupted node stays in the load balancer while its replacement boots: see node/drain/hand-over.ts. Its agent can hang
+ * An interrupted node stays in the load balancer while its replacement boots: see node/drain/draining.ts. Its agent can hang
  * or die meanwhile, so the `interruption` function looks again once a working agent has certainly deregistered the node.
  */
 import type { NodeView } from '../cloud/calls.ts';

@@ -7,7 +7,8 @@
  * booting.
  */
 import type { NodeView } from '../cloud/calls.ts';
-import { call, now, pause, type Script } from '../cloud/script.ts';
+import type { AnyCall } from '../cloud/fallback-calls.ts';
+import { call, conditionalUpdate, type Decision, now, pause, type Script } from '../cloud/script.ts';
 import { invariant } from '../invariant.ts';
 import { NODE_TIMINGS } from '../node/timings.ts';
 import { isMachineCurrent } from '../release/drift.ts';
@@ -24,6 +25,8 @@ import {
 } from '../release/record.ts';
 import { describeRollout, type RolloutSummary } from '../release/rollout.ts';
 import { lacksTrialNode, mustBeTried } from '../release/untried.ts';
+import { resized, sizedSpec, sizeText } from '../scaling/size.ts';
+import { withoutPlan } from '../scaling/slot-plan.ts';
 import { failedBoots, hasFailedToBoot, isBootOverdue, isLiveNode, isServing } from '../slots/nodes.ts';
 import { deployedSpecVersion } from '../spec/commands.ts';
 import { requiresAlarms } from '../spec/deployment.ts';
@@ -35,12 +38,11 @@ import { printable } from '../text/printable.ts';
 import { after, earliest, type MonoMs, type WallMs } from '../time.ts';
 import { MINUTE_MS, SECOND_MS } from '../units.ts';
 import type { ClusterSnapshot } from './action.ts';
-import { type ClusterLocation, readCluster } from './cluster-snapshot.ts';
+import { type ClusterLocation, readCluster, readSize } from './cluster-snapshot.ts';
 import { quoteConsole } from './consoles.ts';
 import { ADVICE_BY_END_REASON, CLOCK_SKEW_MS, fillEmptySlots } from './deployment.ts';
 import { limitWaitText } from './limit-wait.ts';
 import { bakedText, OUT_OF_TIME, quietAlarmsText, STALLED, unusedAlarmsText } from './rollout-wait.ts';
-import { holdNode } from './trial-node.ts';
 import { explainUntried, waitsForLimit } from './untried.ts';
 
 /** Explains to the user why a version has not proved itself. */
@@ -323,4 +325,30 @@ function describeFailedBoots(nodes: readonly NodeView[]): Problem {
     ADVICE_BY_END_REASON[endReason ?? ''] ?? `The node was not healthy within failover.bootTimeout. ${lastStep}`;
   const text = `${countText(nodes.length, 'node')} ended during the boot (${endReason}). ${advice} For the console: aws ec2 get-console-output --instance-id ${instanceId}`;
   return { text, log: [] };
+}
+
+/**
+ * Gives a service that its schedule or its queue has emptied one node for the time of a deployment. The size record says
+ * until when, and each stage of the wait extends that. So the node also leaves if the deployment's function dies.
+ *
+ * Returns the spec with its new size, or null if the size record could not be written.
+ * @param heldUntilMs undefined to let the node go
+ */
+function* holdNode(spec: Spec, heldUntilMs: WallMs | undefined): Script<Spec | null> {
+  return yield* conditionalUpdate(function* (): Script<Decision<Spec, AnyCall> | null> {
+    const stored = yield* readSize(spec);
+    if (!stored.ok) return null;
+    const { record, etag } = stored.value;
+    const current = sizedSpec(spec, record);
+    const { wallMs: atMs } = yield* now();
+    const change = { cause: 'deployment', load: null, headroom: 0, from: 0, atMs, by: 'lifecycle' } as const;
+    const starts = heldUntilMs !== undefined && current.desired === 0;
+    const sized = starts ? { ...withoutPlan(record), ...resized(current, 1, []), change } : record;
+    if (sized === null) return { result: current };
+    const next = { ...sized, heldUntilMs, revision: (record?.revision ?? 0) + 1, specVersion: spec.version };
+    return {
+      write: { op: 'writeSize', bucket: spec.bucket, body: sizeText(next), etag },
+      result: sizedSpec(spec, next),
+    };
+  });
 }

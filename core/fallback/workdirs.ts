@@ -5,18 +5,18 @@
  * A few times a day, the reconciler therefore scans the queue, and rewrites each aging archive that an open task refers
  * to. As a result, an archive outlives the record of every task that used it, and a later retry still finds it.
  *
- * The listing of local data counts as an archive, and is renewed after its pieces (local-data.ts).
+ * The listing of local data counts as an archive, and is renewed after its pieces (`renewPieces`).
  *
  * Scanning a long queue takes several runs of the reconciler. A cursor in S3 remembers the position between them.
  */
 import type { CloudError } from '../cloud/calls.ts';
 import type { ListedObject } from '../cloud/fallback-calls.ts';
-import { call, callAll, now, type Script } from '../cloud/script.ts';
+import { CONCURRENT_CALLS, call, callAll, now, type Script } from '../cloud/script.ts';
 import { type Field, optional, type ReadBy, type Readers, read } from '../spec/field.ts';
 import { MAX_GATE_BYTES, parseGate } from '../tasks/gates/gate.ts';
 import { parseArrayPart } from '../tasks/queue/arrays/arrays.ts';
 import { localDataOf } from '../tasks/queue/data/data-urls.ts';
-import { listingKey, PIECES } from '../tasks/queue/data/local-data.ts';
+import { listingKey, MAX_LISTING_BYTES, PIECES, pieceKey } from '../tasks/queue/data/local-data.ts';
 import { wallTime } from '../tasks/queue/fields.ts';
 import {
   BLOCKED,
@@ -31,7 +31,6 @@ import { MAX_RECORD_TEXT, parseTaskSpec } from '../tasks/queue/parse.ts';
 import type { TaskSpec } from '../tasks/queue/task.ts';
 import type { MonoMs, WallMs } from '../time.ts';
 import { DAY_MS, HOUR_MS } from '../units.ts';
-import { type PieceScan, renewPieces } from './local-data.ts';
 
 const CURSOR_KEY = 'events/workdirs';
 /** The time from the start of one scan to the start of the next. */
@@ -54,6 +53,13 @@ const MAX_PAGES = 20;
 const MAX_TEXT = 64 * 1024 * 1024;
 /** The record limit counts UTF-16 code units, and each of those takes at most three bytes in UTF-8. */
 const MAX_RECORD_BYTES = 3 * MAX_RECORD_TEXT;
+
+/** The work on one listing, which can take many runs of the reconciler. */
+interface PieceScan {
+  readonly listing: string;
+  /** The key up to which all pieces of the listing are young. */
+  after: string;
+}
 
 const keyInWorkdirs = (field: Field): string => field.text(/^tasks\/workdirs\//, 'a key of local data');
 
@@ -200,4 +206,39 @@ function tasksIn(key: string, body: string): readonly TaskSpec[] {
   const parsed = parseArrayKey(key) === null ? parseTaskSpec(body) : parseArrayPart(body);
   if (!parsed.ok) return [];
   return ['open' in parsed.value ? parsed.value.task : parsed.value];
+}
+
+/**
+ * Renews the aging pieces of a listing (tasks/queue/data/local-data.ts), and advances `scan`. Returns null once all of
+ * them are young.
+ */
+function* renewPieces(bucket: string, scan: PieceScan, untilMs: MonoMs): Script<CloudError | 'out-of-time' | null> {
+  const text = yield* call({ op: 'readObject', bucket, key: scan.listing, maxBytes: MAX_LISTING_BYTES });
+  if (!text.ok) return text.error.code === 'TooLong' ? null : text.error;
+  // A parsed listing would take many times its size in memory. A path that looks like a digest does no harm.
+  const digests = new Set(text.value?.match(/(?<=")[0-9a-f]{64}(?=")/g));
+  const keys = [...digests].map(pieceKey).sort();
+  const wanted = new Set(keys);
+  for (const next of keys) {
+    if (next <= scan.after) continue;
+    const { nowMs, wallMs } = yield* now();
+    if (nowMs >= untilMs) return 'out-of-time';
+    // The page starts at the next piece, so the pieces of other data cost at most one request for each of these.
+    const page = yield* call({ op: 'findObjects', bucket, prefix: PIECES, after: next.slice(0, -1), limit: PAGE_SIZE });
+    if (!page.ok) return page.error;
+    const { objects, more } = page.value;
+    const aging = objects.filter(({ key, modifiedMs }) => wanted.has(key) && wallMs - modifiedMs >= WORKDIR_RENEWAL_MS);
+    for (let offset = 0; offset < aging.length; offset += CONCURRENT_CALLS) {
+      if ((yield* now()).nowMs >= untilMs) return 'out-of-time';
+      const batch = aging.slice(offset, offset + CONCURRENT_CALLS);
+      const renewals = batch.map(({ key }) => ({ op: 'renewObject', bucket, key }) as const);
+      for (const { outcome } of yield* callAll(renewals)) {
+        if (!outcome.ok && outcome.error.kind !== 'not-found') return outcome.error;
+      }
+      scan.after = batch.at(-1)?.key ?? scan.after;
+    }
+    if (!more) return null;
+    scan.after = objects.at(-1)?.key ?? next;
+  }
+  return null;
 }

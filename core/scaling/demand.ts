@@ -3,7 +3,7 @@ import type { Offer } from '../sizes/fit.ts';
 import type { MonoMs } from '../time.ts';
 import { MINUTE_MS } from '../units.ts';
 
-/** What a task needs, and what is known about its length: see short-tasks.ts and oversized.ts. */
+/** What a task needs, and what is known about its length: see sizer-placement.ts and oversized.ts. */
 export interface Need extends Resources {
   /** The time of a task that is known to end within {@link PAYBACK_MS}. */
   readonly shortRunMs?: number;

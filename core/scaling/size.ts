@@ -51,7 +51,7 @@ export interface SizeRecord {
   readonly refused?: readonly RefusedSize[];
   /** This is present if tasks with `suspend` wait, because CRIU works on no node. They then get no nodes. */
   readonly criuFailure?: CriuFailure;
-  /** Until this time, a deployment keeps one node for its version: see fallback/trial-node.ts. */
+  /** Until this time, a deployment keeps one node for its version: see fallback/proof-wait.ts. */
   readonly heldUntilMs?: WallMs | undefined;
   /** The version of the spec that the writer knew. */
   readonly specVersion: number;

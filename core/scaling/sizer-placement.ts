@@ -2,12 +2,16 @@
 
 import type { Catalog } from '../sizes/node-sizes.ts';
 import { runsOnlyTasks } from '../spec/spec.ts';
+import { SECOND_MS } from '../units.ts';
+import { MAX_PLANNED_TASKS, PAYBACK_MS } from './demand.ts';
 import { hasImmovableTasks, type LiveNode, priceToKeep, type SlotBin } from './layout.ts';
 import { fitInOne, smallerSizes } from './oversized.ts';
-import { type Item, largestFirst } from './packing.ts';
-import { withoutFollowers } from './short-tasks.ts';
+import { type Item, largestFirst, needKey } from './packing.ts';
 import { type Draft, since } from './sizer-draft.ts';
 import { isCheaperElsewhere } from './sizer-removal.ts';
+
+/** A task occupies its place for this long in addition to its work, for its claim, its start, and its uploads. */
+const TURNOVER_MS = 5 * SECOND_MS;
 
 /**
  * Finds the slots whose replacement has been idle for the cooldown, while the old node waits for tasks that cannot move.
@@ -92,4 +96,27 @@ export function letShortTasksTakeTurns({ view, slots, closed, change }: Draft): 
   if (!view.catalog.isMixed) return;
   const planned = slots.flatMap((slot) => (closed.has(slot) ? [] : slot.bin.items));
   change.unplaced = withoutFollowers(change.unplaced, planned, view.demand.waiting.length);
+}
+
+/**
+ * Short tasks take turns, so that each new node works for about as long as it is paid for to boot and to leave.
+ *
+ * Returns the tasks that need a place of their own. The others are short, and can follow a task with the same needs.
+ * @param placed the tasks that run or have a place
+ */
+function withoutFollowers(waiting: readonly Item[], placed: readonly Item[], queueLength: number): readonly Item[] {
+  // Further tasks wait beyond the planned ones and would use up the turns, so the cluster would stay too small.
+  if (queueLength >= MAX_PLANNED_TASKS) return waiting;
+  const spareMs = new Map<string, number>();
+  const add = ({ need }: Item, ms: number): void => {
+    spareMs.set(needKey(need), (spareMs.get(needKey(need)) ?? 0) + ms);
+  };
+  const turnMs = ({ need }: Item): number => (need.shortRunMs ?? Number.POSITIVE_INFINITY) + TURNOVER_MS;
+  const leftMs = (item: Item): number => Math.max(0, PAYBACK_MS - turnMs(item));
+  for (const item of placed) add(item, leftMs(item));
+  return waiting.filter((item) => {
+    const follows = turnMs(item) <= (spareMs.get(needKey(item.need)) ?? 0);
+    add(item, follows ? -turnMs(item) : leftMs(item));
+    return !follows;
+  });
 }

@@ -36,7 +36,7 @@ export type Stage =
   | 'over';
 
 /**
- * Why a caller launches, which decides what the launch may have to wait for: see provisioning-count.ts.
+ * Why a caller launches, which decides what the launch may have to wait for: see the stage `count` in provisioning.ts.
  *
  * - fill: for a slot in which the caller does not run. The nodes in `listed` show what that slot has.
  * - replacement: for the caller's own slot, while the caller stays in service.

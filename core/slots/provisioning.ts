@@ -67,25 +67,48 @@ import {
 } from '../cloud/calls.ts';
 import type { SlotLaunch } from '../cloud/slot-generation.ts';
 import { invariant, mustExist } from '../invariant.ts';
-import type { Spec } from '../spec/spec.ts';
+import { type Spec, slotsOf } from '../spec/spec.ts';
 import { after, type Context, type MonoMs, NEVER, type WallMs } from '../time.ts';
+import { isFailedAttempt, slotsAwaitingProbes, usesProbes } from './failed-attempts.ts';
 import { compareSlotLaunches, launchRequest } from './launch.ts';
-import { findNodes } from './nodes.ts';
+import {
+  type Census,
+  hasRoom,
+  isCounted,
+  isUnlisted,
+  mayHaveRoom,
+  showsNoLaunch,
+  takeCensus,
+  takeRepairCensus,
+  withoutFirstDoubt,
+} from './launch-limit.ts';
+import {
+  bootPauseMs,
+  failedStarts,
+  findNodes,
+  generationOf,
+  hasNotice,
+  inSlot,
+  isBootOverdue,
+  isLiveNode,
+  isServing,
+} from './nodes.ts';
 import { chooseCapacityType, planFor } from './plan.ts';
-import { countCall, handleListing, handleOtherRecord, needsCount } from './provisioning-count.ts';
 import { configurationBackoffMs, handleLaunchResult, isConfigurationError } from './provisioning-launch.ts';
 import { beforeLaunch, handleShareRecord, shareCall } from './provisioning-share.ts';
 import {
+  advanceGeneration,
   CLAIM_TIMEOUT_MS,
+  type HoldCause,
   type Provisioning,
   resetAttempt,
   retrySoon,
   SEARCH_TIMEOUT_MS,
   startProvisioning,
   startWatching,
+  WATCH_INTERVAL_MS,
   withSlotNodes,
 } from './provisioning-state.ts';
-import { handleSearchResult, handleWatchResult } from './provisioning-watch.ts';
 import { awaitsSmallerSizes, refusalFor } from './refusal.ts';
 
 /** How long S3 may fail before a caller launches without a claim. A higher value delays launches during an outage. */
@@ -281,6 +304,104 @@ function afterClaim(state: Provisioning, spec: Spec, ctx: Context): Provisioning
 }
 
 /**
+ * In the stage `count`, a caller that has claimed a launch finds out whether it may send it. launch-limit.ts and
+ * failed-attempts.ts have the rules.
+ *
+ * This is true unless what the caller already knows shows that no rule applies. Most launches therefore need no further call.
+ */
+function needsCount(state: Provisioning, spec: Spec): boolean {
+  const { purpose, isAdmitted, slot, listed } = state;
+  if (isAdmitted || purpose === 'interruption' || purpose === 'operator') return false;
+  if (purpose !== 'fill') return true;
+  const slotNodes = inSlot(slot, listed);
+  return slotNodes.some(isCounted) || (usesProbes(spec) && failedStarts(slotNodes).length > 0);
+}
+
+/** The stage lists the cluster's nodes, and then reads the records of as many other slots as it needs to. */
+function countCall({ census }: Provisioning, spec: Spec): CloudCall {
+  const slot = census?.doubtful[0];
+  return slot === undefined ? findNodes(spec) : { op: 'readSlotRecord', bucket: spec.bucket, slot };
+}
+
+function handleListing(before: Provisioning, outcome: Outcome<'findNodes'>, spec: Spec, ctx: Context): Provisioning {
+  // The retry starts from the slot record, so that the caller renews its claim.
+  if (!outcome.ok) return retrySoon({ ...before, stage: 'slot-record' }, ctx);
+  const state = { ...before, listed: outcome.value };
+  const { slot, listed, purpose, formerLaunch } = state;
+  const [newest] = inSlot(slot, listed)
+    .filter(isLiveNode)
+    .sort((a, b) => generationOf(b) - generationOf(a));
+  if (newest !== undefined && hasNotice(newest)) return admit(state, spec, ctx);
+  if (awaitsFailedAttempt(state, spec, ctx)) return hold(state, 'failed-attempt', ctx);
+  const needsProbe =
+    (purpose === 'fill' || purpose === 'drain') && slotsAwaitingProbes(spec, listed, ctx.wallMs).has(slot);
+  if (needsProbe) return hold(state, 'probes', ctx);
+  const isInSlots = ({ slotLaunch }: NodeView): boolean => slotsOf(spec).has(slotLaunch?.slot ?? -1);
+  const census = takeCensus(
+    spec,
+    slot,
+    purpose === 'fix' ? listed.filter(isInSlots) : listed,
+    formerLaunch,
+    ctx.wallMs,
+  );
+  return census === null ? admit(state, spec, ctx) : continueCensus(state, census, spec, ctx);
+}
+
+function handleOtherRecord(
+  state: Provisioning,
+  outcome: Outcome<'readSlotRecord'>,
+  spec: Spec,
+  ctx: Context,
+): Provisioning {
+  const { census, listed } = state;
+  if (!mustExist(census, 'A provisioning reads the records of other slots only for its census.')) {
+    return retrySoon(state, ctx);
+  }
+  // A record that cannot be read may hide a launch.
+  const isIdle = outcome.ok && showsNoLaunch(outcome.value, listed, ctx.wallMs);
+  return continueCensus(state, withoutFirstDoubt(census, isIdle, spec), spec, ctx);
+}
+
+function continueCensus(state: Provisioning, census: Census, spec: Spec, ctx: Context): Provisioning {
+  if (hasRoom(census)) return admit(state, spec, ctx);
+  if (mayHaveRoom(census, spec)) return { ...state, census, dueMs: ctx.nowMs };
+  const { purpose, slot, listed } = state;
+  // A slot whose last replacement is still there, or may be, gets no further one.
+  const isAlone =
+    inSlot(slot, listed).filter(isCounted).length === 1 && !isUnlisted(state.formerLaunch, listed, ctx.wallMs);
+  if (purpose !== 'repair' || census.isForRepair || !isAlone) return hold(state, 'limit', ctx);
+  return continueCensus(state, takeRepairCensus(spec, slot, listed), spec, ctx);
+}
+
+/**
+ * True if the slot still has a failed node. Only the reconciler can end a node that hangs in its boot, which takes
+ * minutes. So an agent waits for that only if the node before it has failed too, and one crash is repaired as fast as ever.
+ */
+function awaitsFailedAttempt(
+  { slot, listed, purpose, callerId }: Provisioning,
+  { policy }: Spec,
+  ctx: Context,
+): boolean {
+  // A node that drains cannot wait for long, and its slot has no other node that works.
+  if (purpose === 'drain') return false;
+  const slotNodes = inSlot(slot, listed);
+  const failed = slotNodes.filter((node) => node.instanceId !== callerId && isFailedAttempt(node, policy, ctx.wallMs));
+  const isFirstHang =
+    callerId !== undefined && failed.length === 1 && failed[0]?.phase == null && failedStarts(slotNodes).length === 0;
+  return failed.length > 0 && !isFirstHang;
+}
+
+const admit = (state: Provisioning, spec: Spec, ctx: Context): Provisioning =>
+  beforeLaunch({ ...state, isAdmitted: true, census: null, hold: null }, spec, ctx);
+
+/** Releases the claim, so that it takes up no place in the counts of other callers. */
+function hold(state: Provisioning, cause: HoldCause, { nowMs }: Context): Provisioning {
+  const { sinceMs = nowMs, count = 0 } = state.hold?.cause === cause ? state.hold : {};
+  const event = count === 0 ? 'held' : null;
+  return { ...state, stage: 'release', census: null, hold: { cause, sinceMs, count: count + 1 }, dueMs: nowMs, event };
+}
+
+/**
  * Handles a failed read or claim. The caller starts over from the read until `RECORD_TIMEOUT_MS` has passed, and then
  * continues without a claim. That is the smaller risk: a duplicate node terminates itself, but an empty slot stays
  * empty.
@@ -312,6 +433,93 @@ function handleRecordResult(state: Provisioning, outcome: WriteOutcome, ctx: Con
 /** After a conflict, the record has changed since it was read, so the same write can never succeed. */
 const shouldRetryWrite = ({ retries }: Provisioning, outcome: WriteOutcome): boolean =>
   !outcome.ok && outcome.error.kind !== 'conflict' && retries + 1 < MAX_RECORD_WRITES;
+
+/**
+ * A search finds out whether an attempt launched a node, for one of two reasons.
+ * If EC2 reported that the token was already used, a node probably exists, and the
+ * search continues for `SEARCH_TIMEOUT_MS`. If another caller's claim merely timed out, one look is enough, because
+ * the launch that follows uses the same token.
+ */
+function handleSearchResult(state: Provisioning, outcome: Outcome<'findNodes'>, ctx: Context): Provisioning {
+  if (!outcome.ok) return searchAgain(state, ctx);
+  const { slot, slotLaunch, searchingSinceMs } = state;
+  const found = inSlot(slot, outcome.value).filter((node) => generationOf(node) >= slotLaunch.generation);
+
+  const live = found.find(isLiveNode);
+  if (live?.slotLaunch) {
+    const watching = startWatching(
+      { ...state, slotLaunch: live.slotLaunch },
+      live.instanceId,
+      ctx.nowMs,
+      ctx,
+      live.lifecycle === 'on-demand',
+    );
+    return { ...watching, event: 'launched' };
+  }
+  if (found.length > 0) {
+    // All of these nodes have ended, so their generations are used up.
+    const generation = Math.max(...found.map(generationOf));
+    return advanceGeneration({ ...state, slotLaunch: { ...slotLaunch, generation } }, ctx);
+  }
+  // The owner of a timed-out claim left no visible node, so this caller takes over.
+  if (searchingSinceMs === null) return { ...state, stage: 'claim', retries: 0, dueMs: ctx.nowMs };
+  return ctx.nowMs - searchingSinceMs >= SEARCH_TIMEOUT_MS ? abandonGeneration(state, ctx) : searchAgain(state, ctx);
+}
+
+/** Reads the slot record before the next search, because the caller that used the token writes its result there. */
+const searchAgain = (state: Provisioning, ctx: Context): Provisioning =>
+  retrySoon({ ...state, stage: 'slot-record' }, ctx);
+
+/**
+ * A caller that could not reach S3 during a shortage has used up many tokens, and each of them would take another search. So
+ * the launch continues with the tokens of the next generation.
+ */
+function abandonGeneration(state: Provisioning, ctx: Context): Provisioning {
+  const slotLaunch = { ...state.slotLaunch, generation: state.slotLaunch.generation + 1, attempt: 0 };
+  return { ...resetAttempt(state), slotLaunch, stage: 'advance', dueMs: ctx.nowMs, event: 'nothing-launched' };
+}
+
+/** Keeps watching a launched node while it boots, and replaces it if it ends or exceeds its boot timeout. */
+function handleWatchResult(state: Provisioning, outcome: Outcome<'findNodes'>, spec: Spec, ctx: Context): Provisioning {
+  const { launched } = state;
+  const keepWatching: Provisioning = { ...state, dueMs: after(ctx.nowMs, WATCH_INTERVAL_MS) };
+  if (!mustExist(launched, 'A provisioning in the stage watch knows its node.') || !outcome.ok) return keepWatching;
+  const nodes = outcome.value;
+
+  // Another caller may have replaced the node already.
+  const newer = nodes.find((node) => isLiveNode(node) && generationOf(node) > state.slotLaunch.generation);
+  if (newer?.slotLaunch) {
+    return startWatching(
+      { ...state, slotLaunch: newer.slotLaunch },
+      newer.instanceId,
+      ctx.nowMs,
+      ctx,
+      newer.lifecycle === 'on-demand',
+    );
+  }
+
+  // A node that EC2 does not list has not necessarily ended, because new instances appear with a delay.
+  const node = nodes.find(({ instanceId }) => instanceId === launched.instanceId);
+  const hasEnded = node !== undefined && !isLiveNode(node);
+  const isOverdue = hasBootTimedOut(node, launched.atMs, spec, ctx);
+  if (!hasEnded && !isOverdue) return keepWatching;
+  // A node that serves has booted, and only gossip cannot reach it. A replacement could have the same problem.
+  if (node !== undefined && isServing(node)) return { ...state, stage: 'over' };
+  // The slot record can name a node of long ago, such as a failed move. That is not a best-effort launch's one node.
+  const isOld = (hasEnded || node === undefined) && state.startedMs - launched.atMs > spec.policy.bootTimeoutMs;
+  return advanceGeneration(
+    isOld ? resetAttempt(state) : state,
+    ctx,
+    bootPauseMs(inSlot(state.slot, nodes), spec.policy, ctx.wallMs),
+  );
+}
+
+/** A node that reports progress, for example during a long download, gets more time. So does one with a long trial. */
+function hasBootTimedOut(node: NodeView | undefined, launchedMs: MonoMs, { policy }: Spec, ctx: Context): boolean {
+  if (ctx.nowMs - launchedMs <= policy.bootTimeoutMs) return false;
+  const hasMoreTime = node !== undefined && (Boolean(node.progress) || (node.trial != null && policy.trialMs !== null));
+  return !hasMoreTime || isBootOverdue(node, policy, ctx.wallMs);
+}
 
 /** After a release, a provisioning that is held back or required tries again later, and any other one ends. */
 function handleReleaseResult(before: Provisioning, outcome: WriteOutcome, ctx: Context): Provisioning {

@@ -105,7 +105,7 @@ function answersIn(refusal: LaunchRefusal): Pick<SizeRefusal, 'spot' | 'onDemand
 
 /**
  * True if the first spot attempt for a slot's size has found no capacity, and the cluster has smaller sizes. The launch then
- * pauses, so that the sizer can give the slot's tasks to smaller spot nodes: see scaling/substitutes.ts.
+ * pauses, so that the sizer can give the slot's tasks to smaller spot nodes: see scaling/sizer-growth.ts.
  */
 export function awaitsSmallerSizes(spec: Spec, record: SlotRecord, wallMs: WallMs): boolean {
   const { slotLaunch, refusal, claim, launched } = record;

@@ -8,7 +8,6 @@ import { DEPLOYMENT } from './deployment.ts';
 import { type Field, optional, orNull, Problem, type ReadBy, type Readers } from './field.ts';
 import type { CriuFailure, RefusedSize } from './obstacles.ts';
 import { type PolicySpec, readPolicy } from './policy.ts';
-import { SQS_TARGET, withSqsTarget } from './sqs-target.ts';
 import { readWorkload } from './workloads.ts';
 
 export type { DeploymentSpec } from './deployment.ts';
@@ -114,6 +113,16 @@ export interface ScalingTarget extends ReadBy<typeof TARGET> {}
 
 /** The mean load of the nodes. */
 export type MeasuredLoad = ScalingTarget;
+
+/**
+ * The scaling target for an SQS queue. It is stored beside the other targets. Their list cannot be empty, so
+ * lib/scaling.ts can write a placeholder there.
+ */
+const SQS_TARGET = {
+  queueUrl: (field) => field.text(/^https?:\/\/\S{1,500}$/, 'the URL of an SQS queue'),
+  /** The number of messages for each node. */
+  perNode: (field) => field.number(0.001, 1e9),
+} satisfies Readers;
 
 function timeZone(field: Field): string {
   const name = field.text(/^[\w+/-]{1,64}$/, 'a time zone such as Europe/Berlin');
@@ -343,4 +352,20 @@ export function withDeregistrationDelay(text: string, deregistrationDelayMs: num
   if (deregistrationDelayMs === null || !isObject(spec)) return text;
   const policy = spec.policy ?? {};
   return isObject(policy) ? JSON.stringify({ ...spec, policy: { deregistrationDelayMs, ...policy } }) : text;
+}
+
+/**
+ * Returns the targets with the one for SQS. It comes last, because nodes report their loads in the order of the targets.
+ *
+ * @param stored the field from which `targets` were read
+ */
+function withSqsTarget<T extends { readonly metric: string }>(
+  targets: readonly T[],
+  stored: Field,
+  sqs: ReadBy<typeof SQS_TARGET> | undefined,
+): readonly (T | { readonly metric: 'sqs'; readonly perNode: number })[] {
+  if (sqs === undefined) return targets;
+  const isPlaceholder = stored.list(0, targets.length).map((one) => one.at('placeholder').boolean(false));
+  const others = targets.filter(({ metric }, index) => metric !== 'sqs' && !isPlaceholder[index]);
+  return [...others, { metric: 'sqs', perNode: sqs.perNode }];
 }

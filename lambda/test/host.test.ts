@@ -6,10 +6,10 @@ import { call, callAll, waitUntil } from '@synkti/core/cloud/script';
 import { at } from '@synkti/core/test/fixtures';
 import { monoMs } from '@synkti/core/time';
 import { afterEach, describe, expect, it } from 'vitest';
-import { ForeignInstances } from '../foreign-instances.ts';
 import { callDeadline } from '../host.ts';
+import { putResponse } from '../lifecycle.ts';
+import { ForeignInstances } from '../queue.ts';
 import { environmentCredentials, readSettings } from '../settings.ts';
-import { putResponse } from '../stack-response.ts';
 
 const ok = (value: unknown): AnyOutcome => ({ ok: true, value });
 const describeNode = (instanceId: string) => ({ op: 'describeNode', instanceId }) as const;

@@ -11,15 +11,21 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Transfer } from '@synkti/aws/transfer';
+import { FORMAT } from '@synkti/core/formats';
 import { failure, success } from '@synkti/core/result';
-import type { Overlay } from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
+import { detailsKey, type Overlay, writeDetails } from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
+import { quietSeq, statesKey } from '@synkti/core/tasks/queue/checkpoints/checkpoint-states';
+import { type ManifestFile, writeManifest } from '@synkti/core/tasks/queue/checkpoints/manifest';
 import { slowSave, summarizeChanges } from '@synkti/core/tasks/queue/checkpoints/slow-save';
+import { manifestKey } from '@synkti/core/tasks/queue/keys';
+import { MAX_MANIFEST_TEXT } from '@synkti/core/tasks/queue/parse';
 import { type CheckpointRef, type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
 import { isSave, selectEarlier, without } from '@synkti/core/tasks/resume';
 import { brokenPaths } from '@synkti/core/tasks/unfinished-files';
 import type { Versions } from '@synkti/core/tasks/versions/versions';
 import type { WorkerEvent } from '@synkti/core/tasks/worker/port';
 import { messageOf } from '@synkti/core/text/error-message';
+import { MIB, SECOND_MS } from '@synkti/core/units';
 import { serialQueue } from '../../base/serial-queue.ts';
 import { withDeadline } from '../bucket/requests.ts';
 import { FileChanged, type Uploader } from '../bucket/upload.ts';
@@ -27,9 +33,7 @@ import { hasSameMetadata, isUnchanged, NS_PER_MS, totalBytes } from '../files/fi
 import type { FolderScan } from '../files/scan.ts';
 import { ChunkWriter, type SaveAttempt } from './chunk-writer.ts';
 import { FileUploads, type UploadedFile } from './file-uploads.ts';
-import { Housekeeping } from './housekeeping.ts';
 import { type LateChangeOutputs, LateChangeReporter } from './late-change-reporter.ts';
-import { ListTooLong, uploadManifests } from './manifests.ts';
 import type { Marker } from './marker.ts';
 import type { CheckpointOrigin } from './origin.ts';
 import type { RestoredFile } from './restore.ts';
@@ -77,6 +81,22 @@ const QUIET_UPLOAD_FRACTION = 0.5;
 const MAX_ATTEMPTS = 8;
 const RETRY_STEP_MS = 150;
 
+const PRUNE_REQUEST_MS = 10 * SECOND_MS;
+/** S3 deletes at most this many objects in one request. */
+const MAX_KEYS_PER_DELETE = 1_000;
+/** Compaction may take this fraction of the time that its save has left, because the manifests still have to follow. */
+const COMPACTION_FRACTION = 0.05;
+/**
+ * The most that a save compacts in a drain, when the other tasks of the node need the network. It is not zero, because
+ * a task that saves only in drains must still compact a little.
+ */
+const MAX_DRAIN_COMPACTION_BYTES = 32 * MIB;
+/**
+ * How long a deletion may continue after the execution has ended. An execution ends right after its last commit. If
+ * that always aborted the deletion, each move would leave garbage.
+ */
+const CLOSE_GRACE_MS = 2 * SECOND_MS;
+
 const newAttempt = (seq: number, deadlineMs: number, signal: AbortSignal): SaveAttempt => ({
   seq,
   deadlineMs,
@@ -90,12 +110,13 @@ class PermanentSaveError extends Error {}
 /** The bucket has lost a content that the snapshot relies on. A new snapshot reads the file again. */
 class ContentLost extends Error {}
 
+class ListTooLong extends Error {}
+
 export class Checkpoints {
   /** The sum of the files' modification times in the last measurement. */
   writeStamp = 0n;
   readonly #options: CheckpointsOptions;
   readonly #writer: ChunkWriter;
-  readonly #housekeeping: Housekeeping;
   readonly #uploads: FileUploads;
   readonly #source: StateSource;
   readonly #lateChanges: LateChangeReporter;
@@ -108,6 +129,10 @@ export class Checkpoints {
   #storedStates: StoredStates;
   #isQuietCheckPending = false;
   readonly #closeController = new AbortController();
+  /** Aborts the deletions, which may outlast the saves by `CLOSE_GRACE_MS`. */
+  readonly #pruneController = new AbortController();
+  #compaction: AbortController | null = null;
+  #isDraining = false;
   readonly #enqueue = serialQueue();
 
   constructor(options: CheckpointsOptions) {
@@ -118,7 +143,6 @@ export class Checkpoints {
     const inherited = [...(origin?.otherState?.manifest.files ?? []), ...restoredFiles];
     const states = [origin, origin?.otherState].flatMap((state) => state?.checkpoint ?? []);
     this.#writer = new ChunkWriter(options, inherited, states);
-    this.#housekeeping = new Housekeeping(this.#writer, options);
     this.#uploads = new FileUploads(this.#writer, restored);
     const isConfirmed = origin?.isConfirmed ?? false;
     this.#source = new StateSource(options, { uploadedFiles: this.#uploads.files, isConfirmed, preparedMs });
@@ -147,7 +171,9 @@ export class Checkpoints {
 
   onNodeDraining(): void {
     this.#source.onNodeDraining();
-    this.#housekeeping.onNodeDraining();
+    // A compaction that began before the drain has no limit on its bytes, so it would slow down the last saves.
+    if (!this.#isDraining) this.#compaction?.abort();
+    this.#isDraining = true;
   }
 
   onProgramEnded(): void {
@@ -188,9 +214,21 @@ export class Checkpoints {
     return this.#enqueue(save).catch((error) => failure(messageOf(error)));
   }
 
-  /** Deletes the objects that are needed neither by the checkpoints in `keep` nor by a later one. */
+  /**
+   * Deletes the objects that are needed neither by the checkpoints in `keep` nor by a later one. No checkpoint depends on
+   * this work, so it has limits and may fail.
+   */
   prune(keep: readonly CheckpointRef[]): Promise<void> {
-    return this.#enqueue(() => this.#housekeeping.prune(keep));
+    const limited = <T>(request: (signal: AbortSignal) => Promise<T>): Promise<T> =>
+      withDeadline(PRUNE_REQUEST_MS, this.#pruneController.signal, request);
+    return this.#enqueue(async () => {
+      const keys = await limited((signal) => this.#writer.findGarbage(keep, signal));
+      for (let start = 0; start < keys.length; start += MAX_KEYS_PER_DELETE) {
+        const batch = keys.slice(start, start + MAX_KEYS_PER_DELETE);
+        await limited((signal) => this.#options.transfer.remove(batch, signal));
+        this.#writer.recordDeletions(batch);
+      }
+    });
   }
 
   /**
@@ -213,7 +251,10 @@ export class Checkpoints {
   /** Aborts all saves and deletions, and waits until they have stopped. */
   async close(): Promise<void> {
     this.#closeController.abort();
-    await this.#housekeeping.closeAfter(this.#enqueue(() => {}));
+    const timer = setTimeout(() => this.#pruneController.abort(), CLOSE_GRACE_MS);
+    await this.#enqueue(() => {});
+    clearTimeout(timer);
+    this.#pruneController.abort();
     await this.#source.close();
   }
 
@@ -308,10 +349,10 @@ export class Checkpoints {
     if (!isConfirmed && !(await snapshots.isIntact(snapshot))) throw new FileChanged('files changed during the upload');
     const newest = this.#toStoredState(snapshot, files);
     const paired = isConfirmed ? { newest, quiet: null } : await this.#addQuietState(snapshot, newest, attempt);
-    await this.#housekeeping.compact([...newest.files, ...(paired.quiet?.files ?? [])], attempt);
+    await this.#compact([...newest.files, ...(paired.quiet?.files ?? [])], attempt);
     const states = this.#locate(paired);
     this.#writer.retain(attempt.seq, [...states.newest.files, ...(states.quiet?.files ?? [])], states.quiet !== null);
-    const { manifest, doneMs } = await uploadManifests(states, isConfirmed, { ...this.#options, ...attempt });
+    const { manifest, doneMs } = await this.#uploadManifests(states, isConfirmed, attempt);
 
     this.#storedStates = states;
     this.#uploads.onSaved(files);
@@ -323,6 +364,54 @@ export class Checkpoints {
       sentBytes: cost.sentBytes,
       stateDoneMs: doneMs,
     };
+  }
+
+  /** Lets the writer repack the contents of a save, within a small share of the save's remaining time. */
+  async #compact(entries: readonly ManifestFile[], attempt: SaveAttempt): Promise<void> {
+    const compaction = new AbortController();
+    const abort = (): void => compaction.abort();
+    this.#compaction = compaction;
+    attempt.signal.throwIfAborted();
+    attempt.signal.addEventListener('abort', abort);
+    const timeoutMs = (attempt.deadlineMs - this.#options.nowMs()) * COMPACTION_FRACTION;
+    const maxBytes = this.#isDraining ? MAX_DRAIN_COMPACTION_BYTES : Number.POSITIVE_INFINITY;
+    await withDeadline(timeoutMs, compaction.signal, async (signal) =>
+      this.#writer.compact(entries, { ...attempt, signal }, maxBytes),
+    );
+    attempt.signal.removeEventListener('abort', abort);
+  }
+
+  /** Uploads a manifest for each state and, if there are two, the object that pairs them. Returns the newest one. */
+  async #uploadManifests(
+    states: StoredStates,
+    isConfirmed: boolean,
+    { seq, signal }: SaveAttempt,
+  ): Promise<CheckpointRef> {
+    const quiet = states.quiet && (await this.#uploadManifest(states.quiet, false, quietSeq(seq), signal));
+    const newest = await this.#uploadManifest(states.newest, isConfirmed, seq, signal);
+    if (quiet !== null)
+      await this.#options.uploader.putJson(statesKey(newest.manifest), JSON.stringify({ newest, quiet }), signal);
+    return newest;
+  }
+
+  async #uploadManifest(
+    { details, doneMs, ...contents }: StoredState,
+    isConfirmed: boolean,
+    seq: number,
+    signal: AbortSignal,
+  ): Promise<CheckpointRef> {
+    const { task, fencingToken, uploader } = this.#options;
+    const writer = { task: taskKey(task), fencingToken, seq };
+    const text = writeManifest({ format: FORMAT.chunkedManifest, ...writer, ...contents, isConfirmed });
+    const detailsText = writeDetails(details);
+    if (Math.max(Buffer.byteLength(text), Buffer.byteLength(detailsText)) > MAX_MANIFEST_TEXT) {
+      throw new ListTooLong('the list of files is too long');
+    }
+    const manifest = manifestKey(task, fencingToken, seq);
+    // The details come first, because a restore would go on without them.
+    await uploader.putJson(detailsKey(manifest), detailsText, signal);
+    await uploader.putJson(manifest, text, signal);
+    return { fencingToken, seq, manifest, bytes: totalBytes(contents.files), progress: null, doneMs };
   }
 
   /** Updates the states with the current location of each content. A fallback that lacks a content is dropped. */

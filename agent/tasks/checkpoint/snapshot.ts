@@ -17,24 +17,31 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { failure, type Result, success } from '@synkti/core/result';
 import { isDraft } from '@synkti/core/tasks/marked-state';
 import type { OpenMode } from '@synkti/core/tasks/unfinished-files';
-import { SECOND_MS } from '@synkti/core/units';
+import { MIB, SECOND_MS } from '@synkti/core/units';
 import { serialQueue } from '../../base/serial-queue.ts';
 import { deletedIn, type Touched } from '../files/baseline.ts';
-import { type FileInfo, identityOf, isUnchanged, NS_PER_MS, totalBytes } from '../files/file-info.ts';
-import { isGone } from '../files/open-folder.ts';
+import { type FileInfo, hasSameMetadata, identityOf, isUnchanged, NS_PER_MS, totalBytes } from '../files/file-info.ts';
+import { FolderCursor, isGone, type OpenFolder } from '../files/open-folder.ts';
 import { type FolderScan, openTaskFolder, parentOf, type ScanError, scanFolder, withFiles } from '../files/scan.ts';
 import { HIDDEN_WRITERS, MAX_PAUSE_MS, type Pause, type Writers } from '../program/pause.ts';
 import { BusyFiles, describeInterference, NO_PLAN } from './busy-files.ts';
-import { hasReflinks } from './copies.ts';
+import { flush, hasReflinks } from './copies.ts';
+import type { MarkedVersion } from './held-versions.ts';
 import { laterStateOf } from './later-state.ts';
 import { isWalIndex } from './live-database.ts';
 import { type Marker, readMarker } from './marker.ts';
 import { atOneMoment, type Mapping, withSymlinks } from './moment.ts';
-import { copyAsPrecaution } from './precaution.ts';
-import { remainingFiles, stageFiles } from './resting-files.ts';
 import { StateSelector } from './select-state.ts';
 import type { Snapshot, SnapshotOptions, SnapshotRequest, SnapshotResult } from './snapshot-types.ts';
-import { CLOCK_TICK_MS, Interference, readsOriginal, type StagedFile, Staging, wasJustChanged } from './staging.ts';
+import {
+  CLOCK_TICK_MS,
+  Interference,
+  readsOriginal,
+  SMALL_FILE_BYTES,
+  type StagedFile,
+  Staging,
+  wasJustChanged,
+} from './staging.ts';
 import { verifyUnchanged } from './unchanged.ts';
 
 const MAX_ATTEMPTS = 5;
@@ -42,6 +49,27 @@ const TMPFS_MAGIC = 0x01021994;
 /** A file that has not changed for this long is probably finished. */
 const FINISHED_MS = 2 * SECOND_MS;
 const NO_WRITERS: Writers = { ...HIDDEN_WRITERS, mappedInodes: () => new Set() };
+
+interface StageRequest {
+  readonly root: OpenFolder;
+  readonly staging: Staging;
+  /** The files whose content is already in the bucket, by path. */
+  readonly uploadedFiles: ReadonlyMap<string, FileInfo>;
+  /** The files of the last snapshot, by path. */
+  readonly previous: ReadonlyMap<string, StagedFile>;
+  /** Says whether the snapshot can do without a file that the task deletes or renames before the moment. */
+  readonly mayVanish: (file: FileInfo) => boolean;
+  /**
+   * True if the agent cannot see the mappings. Linux protects a page against writes when it has written the page to
+   * the disk, so the next write through any mapping updates the file's times.
+   */
+  readonly mustFlush: boolean;
+}
+
+/** At most this much is copied, apart from files that the task is known to write in place. */
+const COPY_BUDGET_BYTES = 256 * MIB;
+/** `synkti.checkpoint.save` only ever replaces these files, so their descriptors are enough. */
+const SAVED_VALUE = /(^|\/)synkti-([\da-f]{32}-)?state\.pickle$/;
 
 export class Snapshots {
   readonly #paths: SnapshotOptions;
@@ -217,16 +245,48 @@ export class Snapshots {
     // A write into a held file spoils the snapshot. That is likely if the task has interfered before, and a marked or
     // quiet state could not be taken again.
     const isAtRisk = result.value.marker !== null || request.isQuiet === true || hasInterfered;
-    const onNewFileCopied = (tookMs: number): void => {
-      this.newCopiesMs += tookMs;
-    };
-    const history = { ...request, previous: this.#previous, isDraining: this.#isDraining, onNewFileCopied };
     const files =
-      isAtRisk && this.#writers !== NO_WRITERS ? await copyAsPrecaution(result.value, history) : result.value.files;
+      isAtRisk && this.#writers !== NO_WRITERS
+        ? await this.#copyAsPrecaution(result.value, request)
+        : result.value.files;
     // The upload must not read a held file while another write could still get the same times.
     if (files.some((file) => readsOriginal(file) && wasJustChanged(file))) await sleep(CLOCK_TICK_MS);
     this.#previous = new Map(files.map((file) => [file.path, file]));
     return success({ ...result.value, files });
+  }
+
+  /**
+   * Copies the files that a snapshot only keeps open, as far as the budget allows, so that a later write cannot spoil
+   * them. It copies the small files first, and then the most recent ones, and returns all files.
+   * A quiet state also gets reflinks of the files that are too large for a plain copy.
+   *
+   * @throws Interference
+   */
+  async #copyAsPrecaution(
+    { files, staging }: Snapshot,
+    { uploadedFiles, isQuiet = false }: SnapshotRequest,
+  ): Promise<readonly StagedFile[]> {
+    const [previous, isDraining] = [this.#previous, this.#isDraining];
+    const isSmall = ({ bytes }: FileInfo): number => Number(bytes <= SMALL_FILE_BYTES);
+    const held = files.filter(
+      (file) => file.source?.kind === 'held' && (isSmall(file) || !SAVED_VALUE.test(file.path)),
+    );
+    held.sort((a, b) => isSmall(b) - isSmall(a) || Number(b.changedNs - a.changedNs));
+    const copies = new Map<StagedFile, StagedFile>();
+    let budgetBytes = COPY_BUDGET_BYTES;
+    for (const file of held) {
+      const earlier = previous.get(file.path) ?? uploadedFiles.get(file.path);
+      const isRewritten = earlier !== undefined && identityOf(earlier) === identityOf(file);
+      const isCheap = file.bytes <= budgetBytes;
+      const allowsPlainCopy = isCheap || (isRewritten && !isDraining && !hasSameMetadata(earlier, file));
+      if (!allowsPlainCopy && !isQuiet) continue;
+      const startMs = performance.now();
+      const copy = await staging.copy(file, !allowsPlainCopy);
+      if (!isRewritten && !isSmall(file)) this.newCopiesMs += performance.now() - startMs;
+      copies.set(file, copy);
+      if (isCheap && copy !== file) budgetBytes -= file.bytes;
+    }
+    return files.map((file) => copies.get(file) ?? file);
   }
 
   /** Throws Interference if the task has changed provided files other than those in `touched`. */
@@ -356,4 +416,61 @@ export class Snapshots {
     const prevented = this.#prevented?.markerId === marker?.id ? this.#prevented?.reason : undefined;
     return this.#selector.select(marker, scan, { historyOf: request.historyOf, hasMappedFile, prevented });
   }
+}
+
+/**
+ * Stages each file whose content the bucket lacks, and returns the others without a source. It leaves out a file that
+ * has changed and may vanish, which `remainingFiles` then checks.
+ * @throws Interference
+ */
+async function stageFiles(
+  files: readonly (FileInfo | MarkedVersion)[],
+  { root, staging, uploadedFiles, previous, mayVanish, mustFlush }: StageRequest,
+): Promise<StagedFile[]> {
+  const cursor = new FolderCursor(root);
+  async function stage(file: FileInfo | MarkedVersion): Promise<StagedFile> {
+    if (isUnchanged(uploadedFiles.get(file.path), file)) return { ...file, source: null };
+    const earlier = previous.get(file.path);
+    const reused = earlier !== undefined && isUnchanged(earlier, file) ? await staging.reuse(file, earlier) : null;
+    if (reused !== null) return reused;
+    if ('descriptor' in file) return staging.add(file, file.descriptor);
+    const original = cursor.pathTo(file.rawPath);
+    if (mustFlush) await flush(original);
+    return staging.add(file, original);
+  }
+  const staged: StagedFile[] = [];
+  try {
+    for (const file of files) {
+      try {
+        staged.push(await stage(file));
+      } catch (error) {
+        if (!(error instanceof Interference && mayVanish(file))) throw error;
+      }
+    }
+    staging.flush();
+    return staged;
+  } finally {
+    cursor.close();
+  }
+}
+
+/**
+ * Returns the staged files that still existed at the moment.
+ *
+ * @param vanished are the stored paths of the others
+ * @throws Interference if a file existed but could not be staged, or if a symbolic link has lost its target
+ */
+function remainingFiles(
+  resting: readonly FileInfo[],
+  staged: readonly StagedFile[],
+  vanished: ReadonlySet<string>,
+  scan: FolderScan,
+): StagedFile[] {
+  const stagedPaths = new Set(staged.map(({ path }) => path));
+  const lostTargets = new Set([...vanished].map((path) => scan.files.get(path)?.rawPath));
+  const missing = resting.find(
+    ({ path, rawPath }) => !vanished.has(path) && (!stagedPaths.has(path) || lostTargets.has(rawPath)),
+  );
+  if (missing !== undefined) throw new Interference(missing.path, missing);
+  return staged.filter(({ path }) => !vanished.has(path));
 }

@@ -4,13 +4,14 @@
  * This class fills the folder in that order, and knows which files are the task's own.
  */
 
-import { mkdir } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { lstatSync } from 'node:fs';
+import { mkdir, rm, symlink } from 'node:fs/promises';
+import { dirname, join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Overlay } from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
 import { sourceOf } from '@synkti/core/tasks/queue/continuation/continuation';
 import { discardedText } from '@synkti/core/tasks/queue/files/discarded-files';
-import { toRaw } from '@synkti/core/tasks/queue/files/file-names';
+import { isAtOrBelow, toRaw } from '@synkti/core/tasks/queue/files/file-names';
 import { keepsOtherFiles } from '@synkti/core/tasks/queue/files/kept-files';
 import { OWN_FOLDER } from '@synkti/core/tasks/queue/files/run-layout';
 import {
@@ -19,7 +20,7 @@ import {
   isProjectTask,
   outputPathOf,
 } from '@synkti/core/tasks/queue/files/task-folders';
-import type { CheckpointRef } from '@synkti/core/tasks/queue/task';
+import type { CheckpointRef, TaskSpec, Workdir } from '@synkti/core/tasks/queue/task';
 import { isAfterSuccess, type KeepReason } from '@synkti/core/tasks/worker/port';
 import type { WrittenFile } from '@synkti/core/tasks/written-files';
 import { SECOND_MS } from '@synkti/core/units';
@@ -29,6 +30,7 @@ import { describeRestored } from '../checkpoint/restore.ts';
 import { CLOCK_TICK_MS } from '../checkpoint/staging.ts';
 import { Baseline, isBytecodeCache } from '../files/baseline.ts';
 import { type FileInfo, NS_PER_MS } from '../files/file-info.ts';
+import { readRegularFile } from '../files/open-folder.ts';
 import {
   correctFutureTimes,
   type FileTimes,
@@ -36,8 +38,9 @@ import {
   setTimes,
   shiftToJustBefore,
 } from '../files/provided-times.ts';
-import { type Skips, scanFolder } from '../files/scan.ts';
+import { isHidden, type Skips, scanFolder } from '../files/scan.ts';
 import type { PreparedWorkdir } from '../inputs/workdir.ts';
+import { skipsVirtualEnvironments } from '../output/environments.ts';
 import { FileKeeper, type FileSelection, type KeptSource, readKeptSoFar } from '../output/kept-files.ts';
 import { type ProvidedFiles, readProvidedFiles, saveOutput } from '../output/output.ts';
 import type { Mount } from '../output/output-links.ts';
@@ -47,10 +50,7 @@ import { provideData } from './data-links.ts';
 import { type ExecutionFolders, rejectLinks, type TaskFolders } from './execution-folders.ts';
 import type { ExecutionInputs } from './execution-inputs.ts';
 import type { ExecutionContext } from './execution-options.ts';
-import { checkpointFolderOf, keptPartOf, withoutEnvironments } from './file-choice.ts';
-import { missingLocaleNotes } from './missing-locale.ts';
 import { outsideSources } from './outside-files.ts';
-import { createProjectLinks } from './project-links.ts';
 import { findOrigin, isOfWorkFolder, restoreOrigin, withResumeArguments } from './restore-state.ts';
 import { applyResultLayers, noteShadowedOutputs } from './result-layers.ts';
 
@@ -69,6 +69,10 @@ export interface KeepRequest {
 const MAX_STORED_TIMES = 20_000;
 /** A look for files to keep ends after this many entries, because a drain waits for it. */
 const MAX_PROBED_ENTRIES = 1_000;
+
+const MAX_LOCALE_BYTES = 100;
+
+const ALL: Skips = () => true;
 
 export class WorkFolder {
   readonly #options: ExecutionContext;
@@ -360,4 +364,94 @@ export class WorkFolder {
       places: [dirname(visible.workFolder), ...this.#inputs.cachedFolders].map(toRaw),
     };
   }
+}
+
+/** A task with `suspend` has no checkpoint folder. */
+const checkpointFolderOf = (spec: TaskSpec): string | undefined =>
+  spec.suspend === true ? undefined : checkpointPathOf(spec);
+
+const rawPathsOf = (...paths: (string | undefined)[]): string[] =>
+  paths.flatMap((path) => (path === undefined ? [] : toRaw(path)));
+
+/**
+ * Extends a filter to skip virtual environments, which are not results of `synkti run`. A checkpoint keeps them,
+ * because the resumed program expects them.
+ */
+function withoutEnvironments(spec: TaskSpec, scanned: string, skips: Skips): Skips {
+  if (!isProjectTask(spec)) return skips;
+  const isEnvironment = skipsVirtualEnvironments(scanned);
+  return (rawPath) => skips(rawPath) || isEnvironment(rawPath);
+}
+
+/**
+ * Returns the filter for the part of the working folder that is kept, or null if none is: see core/tasks/queue/files/kept-files.ts.
+ * @param provided returns a filter that skips what the task has not written
+ */
+async function keptPartOf(
+  spec: TaskSpec,
+  reason: KeepReason,
+  workFolder: string,
+  provided: () => Promise<Skips>,
+): Promise<Skips | null> {
+  const [output, checkpoint] = [outputPathOf(spec), checkpointFolderOf(spec)];
+  const isMoving = reason === 'interruption' || reason === 'move';
+  const hasNamed = reason === 'failure' || reason === 'cancel' || reason === 'interruption';
+  const hasOthers = reason === 'empty-output' || (keepsOtherFiles(spec) && !(isMoving && checkpoint === '.'));
+  if (!hasNamed && !hasOthers) return null;
+  const skipsProvided = await provided();
+  const named = rawPathsOf(output, checkpoint);
+  const isOnPath = (rawPath: string) => named.some((top) => isAtOrBelow(rawPath, top) || isAtOrBelow(top, rawPath));
+  // As in a checkpoint, the working folder itself counts without the provided files.
+  const skipsRest = named.includes('.') ? skipsProvided : ALL;
+  const skipsUnnamed: Skips = hasNamed ? (rawPath) => !isOnPath(rawPath) && skipsRest(rawPath) : ALL;
+  // Beside an output, users expect a checkpoint folder to be deleted.
+  const apart = output === undefined ? [] : named;
+  const isEnvironment = skipsVirtualEnvironments(workFolder);
+  // The working folder can be the home folder too, in which programs keep their tokens under hidden names.
+  const skipsOthers: Skips = hasOthers
+    ? (rawPath) => skipsProvided(rawPath) || isHidden(rawPath) || apart.includes(rawPath) || isEnvironment(rawPath)
+    : ALL;
+  const saved = rawPathsOf(checkpoint);
+  return withoutEnvironments(
+    spec,
+    workFolder,
+    (rawPath) =>
+      (isMoving && (saved.includes(rawPath) || skipsProvided(rawPath))) ||
+      (skipsUnnamed(rawPath) && skipsOthers(rawPath)),
+  );
+}
+
+/**
+ * Creates the symbolic links of the workdir, because an archive has only files. They are relative, because the working
+ * folder has another path in a container. What a setup or another task has put in the place of a link, or of a folder
+ * above it, stays.
+ * @param isCopy true for a file that the archive has in the place of a link
+ */
+async function createProjectLinks(
+  workFolder: string,
+  links: NonNullable<Workdir['links']>,
+  isCopy: (path: string) => boolean,
+): Promise<void> {
+  for (const { path, target } of links) {
+    const linkPath = join(workFolder, path);
+    try {
+      await rejectLinks(workFolder, dirname(path));
+      await mkdir(dirname(linkPath), { recursive: true });
+    } catch {
+      continue;
+    }
+    if (isCopy(path)) await rm(linkPath, { force: true });
+    if (lstatSync(linkPath, { throwIfNoEntry: false }) === undefined)
+      await symlink(relative(dirname(linkPath), join(workFolder, target)) || '.', linkPath);
+  }
+}
+
+/** Returns a note if packages/node-scripts/run/start.sh has found that the node lacks the user's locale. It never rejects. */
+async function missingLocaleNotes(markerFolder: string): Promise<string[]> {
+  // The task has written the file, so only a locale's name may pass from it into a note.
+  const name = String(await readRegularFile(`${markerFolder}/missing-locale`, MAX_LOCALE_BYTES).catch(() => ''));
+  if (!/^[a-z]{2,3}_[A-Z]{2}[\w.@-]*$/.test(name)) return [];
+  return [
+    `The node lacks your locale ${name}, so the program used a neutral one with UTF-8. It may sort text, and write numbers and dates, differently. To see whether that matters, run it on your machine with LC_ALL=C.UTF-8.`,
+  ];
 }

@@ -14,7 +14,6 @@ import { sumOf } from '@synkti/core/sum';
 import { cachedDataDigest, MAX_CACHED_DATA } from '@synkti/core/tasks/worker/queue/cached-data';
 import { type DiskSpace, isLowOnSpace, isNearlyFull, readDiskSpace } from '../files/disk-space.ts';
 import { runCommand } from '../program/task-users.ts';
-import { createMaintenance } from './maintenance.ts';
 
 /** Fills an empty folder. If it fails, the error's message is one sentence for the user. */
 export type Fill = (target: FillTarget) => Promise<void>;
@@ -322,3 +321,25 @@ const isFolder = (path: string): Promise<boolean> =>
     (stats) => stats.isDirectory(),
     () => false,
   );
+
+/**
+ * Runs work on complete cached folders for which no task waits. Such work does not keep a folder from being evicted.
+ * Creates a registry of background work on cached folders, with at most one cancelable job for each folder.
+ */
+function createMaintenance() {
+  const running = new Map<string, { readonly done: Promise<void>; readonly abortController: AbortController }>();
+  return {
+    /** Starts work on a folder, unless it has such work already. `work` must not reject. */
+    start(name: string, work: (signal: AbortSignal) => Promise<void>): void {
+      if (running.has(name)) return;
+      const abortController = new AbortController();
+      running.set(name, { abortController, done: work(abortController.signal).finally(() => running.delete(name)) });
+    },
+
+    /** Aborts the work on a folder, and resolves when nothing writes into it any longer. */
+    async cancel(name: string): Promise<void> {
+      running.get(name)?.abortController.abort();
+      await running.get(name)?.done;
+    },
+  };
+}

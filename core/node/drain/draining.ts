@@ -16,6 +16,7 @@ import {
   startDrain,
   stepDrain,
 } from '../../drain/drain.ts';
+import { heldUntil } from '../../drain/plan.ts';
 import { longestStopMs, waitsForRequests } from '../../drain/stop-order.ts';
 import { liveMembers, members } from '../../gossip/gossip.ts';
 import type { Meta } from '../../gossip/member.ts';
@@ -28,19 +29,20 @@ import { after, earliest, type MonoMs, NEVER, type WallMs } from '../../time.ts'
 import type { ReadonlyState, Writable } from '../access.ts';
 import { isCallPending, sendCall } from '../calls.ts';
 import { isCanary } from '../health/canary-state.ts';
-import { changeRegistration } from '../health/targets.ts';
+import { changeRegistration, failsAtLoadBalancer } from '../health/targets.ts';
 import { isAnyWorkloadRunning } from '../health/workload-health.ts';
+import type { Target } from '../health/workload-state.ts';
 import { provision, skipBootPause } from '../launch/provisioning.ts';
 import { isFailedMove } from '../launch/zones.ts';
 import { type GossipFields, gossip, type PublishFields, publishMeta } from '../peers/gossiping.ts';
 import { everySlotServes, findReplacement, nextLaunchInOwnSlot } from '../peers/membership.ts';
 import { readSpec } from '../release/spec-watch.ts';
+import { isServedByPeer } from '../replicas/replica-layout.ts';
 import { shouldRunHere } from '../replicas/replicas.ts';
 import { isSizeOutdated } from '../scaling/size-record.ts';
 import type { Step } from '../step.ts';
-import { beginHandOver, staysRegistered } from './hand-over.ts';
 import { isOnProbation } from './probation.ts';
-import { ownWorkloads, stopSettings, stopWorkloads } from './stopping.ts';
+import { isWorkloadReplaced, ownWorkloads, stopSettings, stopWorkloads } from './stopping.ts';
 import { STOP_GRACE_MS } from './tasks.ts';
 
 /** How often a drained node checks whether it can end. */
@@ -61,6 +63,12 @@ export type LeaveFields =
   | 'counters'
   | 'calls'
   | PublishFields;
+
+/**
+ * How long a draining node waits before it relies on a peer to take its requests. EC2 often interrupts several nodes at
+ * once, and gossip needs this long to spread their notices. A higher value delays each deregistration.
+ */
+const PEER_NOTICE_DELAY_MS = 1_500;
 
 /**
  * Starts a drain, or shortens the current one.
@@ -344,4 +352,43 @@ function exit(state: Writable<'phase'>, step: Step, { powersOff } = { powersOff:
   if (!invariant(state.phase !== 'gone', 'A node exits only once.')) return;
   state.phase = 'gone';
   step.emit({ type: 'exit', powersOff });
+}
+
+/** Notes who already serves the targets at the start of a drain. Such a node needs no time to settle. */
+function beginHandOver(state: Writable<'targets'>, needsReplacement: boolean, step: Step): void {
+  for (const target of state.targets) {
+    target.dueMs = step.nowMs;
+    target.handOverMs = isServedByPeer(state, target.workload) ? after(step.nowMs, PEER_NOTICE_DELAY_MS) : NEVER;
+    target.replacedMs = isWorkloadReplaced(state, target.workload, needsReplacement) ? step.nowMs : NEVER;
+  }
+}
+
+/**
+ * Decides how long the targets of an interrupted node stay in the load balancer. drain/drain.ts ends both waits in time.
+ *
+ * True until another node has served the target's workload for long enough, because requests would fail without one. Also
+ * true until this node's own replacement has done so, because the service would be one node short.
+ */
+function staysRegistered(state: Writable<'targets'>, target: Target, needsReplacement: boolean, step: Step): boolean {
+  if (target.state !== 'registered') return false;
+  const settledMs = after(step.nowMs, state.timings.replacementSettleMs);
+  const since = (isTrue: boolean, knownMs: MonoMs): MonoMs => (isTrue ? earliest(knownMs, settledMs) : NEVER);
+  target.handOverMs = since(isServedByPeer(state, target.workload), target.handOverMs);
+  target.replacedMs = since(isWorkloadReplaced(state, target.workload, needsReplacement), target.replacedMs);
+  return (
+    step.scheduleIfFuture(target.handOverMs) ||
+    step.scheduleIfFuture(earliest(target.replacedMs, endOfHoldMs(state, target, step)))
+  );
+}
+
+/** Returns until when the target may wait for a replacement. One that fails its checks adds nothing to the service's size. */
+function endOfHoldMs(state: ReadonlyState, { workload }: Target, step: Step): MonoMs {
+  const { drain, spec, workloads } = state;
+  const isHealthy = workloads.get(workload)?.status.health === 'healthy' && !failsAtLoadBalancer(state, workload);
+  if (drain?.hasDeadline !== true || !isHealthy) return step.nowMs;
+  // Tasks, and workloads that do not wait for requests, get their signals at the same time in either case.
+  const delayed = ownWorkloads(state).filter(
+    (one) => one.kind !== 'tasks' && waitsForRequests(stopSettings(state, one)),
+  );
+  return after(drain.startedMs, heldUntil(drain.plan, spec.policy, longestStopMs(delayed)));
 }

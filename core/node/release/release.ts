@@ -16,8 +16,10 @@ import type { Outcome } from '../../cloud/calls.ts';
 import { liveMembers } from '../../gossip/gossip.ts';
 import { withFailedStarts } from '../../release/fallback.ts';
 import {
+  type BrokenSubnet,
   EMPTY_RECORD,
   isProofOf,
+  lastTrial,
   parseReleaseOrNull,
   type ReleaseRecord,
   releaseState,
@@ -33,6 +35,7 @@ import {
   rolloutState,
 } from '../../release/rollout.ts';
 import { advanceRollout, withNewVerdicts } from '../../release/rollout-events.ts';
+import { addedSubnets } from '../../release/subnets.ts';
 import { type JudgedVersion, standingVersion, withAccepted } from '../../release/verdicts.ts';
 import { hasWorked, subnetsOf } from '../../release/versions.ts';
 import { randomInt } from '../../rng.ts';
@@ -49,7 +52,6 @@ import { isPoller, othersInSlot } from '../peers/membership.ts';
 import { areReplicasCurrent } from '../replicas/replica-layout.ts';
 import { isSizeOutdated } from '../scaling/size-record.ts';
 import type { Step } from '../step.ts';
-import { changedBrokenSubnets } from './broken-subnets.ts';
 import { startsFallback, withReportedStarts } from './failed-starts.ts';
 import { pinsOfProof, withReportedPins } from './own-pins.ts';
 import { isRollbackDue } from './rollback.ts';
@@ -313,4 +315,28 @@ function adoptRecord(state: Writable<'release' | 'update' | 'replicas'>, record:
   }
   // Another node has shown that the version works after all, or a rollback gets its next trial.
   if (state.update?.isHalted && (current.state === 'proven' || previous.state === 'failed')) state.update = null;
+}
+
+/**
+ * Returns the release record's list of broken subnets (release/subnets.ts) after this node's changes, or null if it has
+ * none. A failure counts against a subnet only once the same version works elsewhere.
+ *
+ * @param hasProof whether this node is about to record the proof of the spec's version
+ */
+function changedBrokenSubnets(state: ReadonlyState, hasProof: boolean): readonly BrokenSubnet[] | null {
+  const { spec, identity, update, meta } = state;
+  const { record } = state.release;
+  const known = record?.brokenSubnets ?? [];
+  const zone = hasProof ? lastTrial(spec, record)?.firstFailure?.zone : update?.failedZone;
+  if (zone === undefined || zone === identity.zone) {
+    const others = known.filter(({ subnetId }) => subnetId !== identity.subnetId);
+    return meta.workload === 'healthy' && others.length < known.length ? others : null;
+  }
+  const added = addedSubnets(spec, record).find((subnet) => subnet.zone === zone);
+  const isProven = hasProof || releaseState(spec, record).state === 'proven';
+  const works = liveMembers(state.gossip).some((one) => one.meta.zone === zone && one.meta.workload === 'healthy');
+  if (added === undefined || !isProven || works || known.some(({ subnetId }) => subnetId === added.subnetId))
+    return null;
+  const inSpec = known.filter(({ subnetId }) => spec.launch.pools.some((pool) => pool.subnetId === subnetId));
+  return [...inSpec, { subnetId: added.subnetId, specVersion: spec.version }];
 }

@@ -16,7 +16,7 @@ export class RolloutWatch {
   alarms: AlarmReading | null = null;
   /** Why the calls to CloudWatch fail, and since when, or null if the last one has succeeded. */
   alarmError: { readonly text: string; readonly sinceMs: MonoMs } | null = null;
-  /** The last time in which this node has watched the version without a break: see bake-time.ts. */
+  /** The last time in which this node has watched the version without a break: see rollout-watch.ts. */
   observed: { readonly fromMs: WallMs; readonly untilMs: WallMs } | null = null;
   /** The failure that this node has seen. It stands even if its cause is over before S3 takes the report. */
   failed: RolloutEvent | null = null;

@@ -31,27 +31,26 @@ import { rendezvousRank } from '../../rng.ts';
 import { findNodes, isLiveNode } from '../../slots/nodes.ts';
 import { alarmsOf, isWatched, requiresAlarms } from '../../spec/deployment.ts';
 import { isCurrent, isSameVersion, wantedRevision } from '../../spec/revision.ts';
-import type { Spec } from '../../spec/spec.ts';
+import { type Spec, slotsOf } from '../../spec/spec.ts';
 import { after, type WallMs, wallMs } from '../../time.ts';
 import type { ReadonlyState, Writable } from '../access.ts';
 import { awsTimeMs } from '../aws-time.ts';
 import { isCallPending, sendCall } from '../calls.ts';
 import { isCanary } from '../health/canary-state.ts';
 import { workloadHealth } from '../health/workload-health.ts';
+import { runsEverywhere } from '../replicas/reported-replicas.ts';
 import type { Step } from '../step.ts';
-import {
-  hasOutdatedMember,
-  hasSlotWithoutMember,
-  noteObservation,
-  observationEvent,
-  servesEverywhere,
-} from './bake-time.ts';
 import { failureEvent, isSharedWithFormerVersion, judgeFailures, trackFailures } from './late-failures.ts';
 import { RolloutWatch } from './rollout-state.ts';
 import { type Finding, fetchLogTail } from './trial.ts';
 
 /** With a second watcher, a node that cannot reach CloudWatch or S3 delays nothing. */
 const WATCHERS = 2;
+
+/** One lost call is no gap, because an alarm keeps its state for longer. */
+const GAP_IN_CHECKS = 2.5;
+/** A gap begins at the last report, so rarer reports would lengthen the bake time after each gap. */
+const REPORT_IN_CHECKS = 2;
 
 /** Makes the calls of a watcher, and follows the health of this node's workloads. */
 export function watchRollout(state: Writable<'release' | 'calls' | 'update'>, step: Step): void {
@@ -333,4 +332,57 @@ function findProgress(
   if (explainFailure(state, watch, rollout) !== null) return null;
   watch.failed = findFailingAlarm(state, watch, rollout, true, step);
   return watch.failed ?? { type: 'baked' };
+}
+
+/**
+ * Keeps the bake time of a rollout. Only time counts in which a watcher saw the version serve and could read the alarms.
+ * The record says how far that is known, so a gap also shows after all nodes were lost.
+ */
+function noteObservation({ gossip, timings }: ReadonlyState, watch: RolloutWatch, atMs: WallMs): void {
+  if (!liveMembers(gossip).some(({ meta }) => meta.workload === 'healthy')) return;
+  const untilMs = wallMs(Math.round(atMs));
+  const last = watch.observed;
+  const continues = last !== null && untilMs - last.untilMs <= GAP_IN_CHECKS * timings.recheckMs;
+  watch.observed = { fromMs: continues ? last.fromMs : untilMs, untilMs };
+}
+
+/** Returns this watcher's report, if it has found a gap or the last report is old. */
+function observationEvent(
+  { timings }: ReadonlyState,
+  { observed }: RolloutWatch,
+  rollout: Rollout,
+): RolloutEvent | null {
+  if (observed === null) return null;
+  const knownMs = rollout.observedMs ?? rollout.bakingSinceMs ?? observed.fromMs;
+  const gapMs = Math.max(0, observed.fromMs - knownMs);
+  const isDue = gapMs > 0 || observed.untilMs - knownMs >= REPORT_IN_CHECKS * timings.recheckMs;
+  return isDue ? { type: 'observed', untilMs: observed.untilMs, gapMs } : null;
+}
+
+/** A node that drains counts too, because it can run its workloads for as long as its tasks take. */
+const hasOutdatedMember = ({ gossip, spec }: ReadonlyState): boolean =>
+  liveMembers(gossip).some(({ meta }) => !isCurrent(meta.revision, spec));
+
+function hasSlotWithoutMember({ gossip, spec }: ReadonlyState): boolean {
+  const occupied = new Set(liveMembers(gossip).map(({ meta }) => meta.slotLaunch.slot));
+  return [...slotsOf(spec)].some((slot) => !occupied.has(slot));
+}
+
+/**
+ * True if each slot has a healthy node. Neither a shortage nor a single sick node may hold up a deployment, so a slot
+ * can also be empty, or have a node that is known to fail while the same workload serves elsewhere. EC2 must confirm an
+ * empty slot, because its node may be booting, or may be outdated and cut off by a partition.
+ */
+function servesEverywhere(state: ReadonlyState, { listedIds }: RolloutWatch, { failures }: Rollout): boolean {
+  const { spec, gossip } = state;
+  const members = liveMembers(gossip);
+  const isHealthy = ({ meta }: Member): boolean => meta.workload === 'healthy';
+  const isExcused = ({ id }: Member): boolean =>
+    failures.some((one) => one.instanceId === id && one.keepsFailing && runsEverywhere(spec, one.workload));
+  const slotOf = ({ meta }: Member): number => meta.slotLaunch.slot;
+  const settled = new Set(members.filter((member) => isHealthy(member) || isExcused(member)).map(slotOf));
+  const slots = slotsOf(spec);
+  if (!members.some(isHealthy) || members.some((one) => slots.has(slotOf(one)) && !settled.has(slotOf(one))))
+    return false;
+  return !hasSlotWithoutMember(state) || (listedIds?.every((id) => members.some((one) => one.id === id)) ?? false);
 }

@@ -46,7 +46,7 @@ export class ScalingState {
   lastDecision = { atMs: LONG_AGO, revision: 0 };
   scaler = createScaler();
   sizer = createSizer();
-  /** Since when each node has been oversized for its tasks, by instance ID: see kept-nodes.ts. */
+  /** Since when each node has been oversized for its tasks, by instance ID: see sizing.ts. */
   oversizedSince = new Map<string, MonoMs>();
   /** The last record of each slot without a node, or null before its first read, and when it is read next. */
   readonly emptySlots = new Map<number, { readonly record: SlotRecord | null; readonly dueMs: MonoMs }>();

@@ -1,13 +1,14 @@
 import { liveMembers } from '../../gossip/gossip.ts';
 import type { Member } from '../../gossip/member.ts';
-import type { TaskDemand } from '../../scaling/demand.ts';
-import { smallerThanNode } from '../../scaling/oversized.ts';
+import { PAYBACK_MS, type TaskDemand } from '../../scaling/demand.ts';
+import type { LiveNode } from '../../scaling/layout.ts';
+import { fitInOne, smallerThanNode } from '../../scaling/oversized.ts';
 import { stepSizer } from '../../scaling/sizer.ts';
 import { sizerTerms } from '../../scaling/sizer-terms.ts';
 import type { SlotPlan } from '../../scaling/slot-plan.ts';
-import { catalogOf, scaledTasks, uniformCatalog } from '../../sizes/node-sizes.ts';
+import { type Catalog, catalogOf, scaledTasks, uniformCatalog } from '../../sizes/node-sizes.ts';
 import { launchedForTask } from '../../slots/task-launch.ts';
-import { runsOnlyTasks } from '../../spec/spec.ts';
+import { type KeptNode, runsOnlyTasks } from '../../spec/spec.ts';
 import { unservedLifeMs } from '../../tasks/queue/nodes/unserved.ts';
 import { criuFailureOf } from '../../tasks/suspend/failure.ts';
 import type { WorkerRole } from '../../tasks/worker/port.ts';
@@ -16,7 +17,9 @@ import { awsTimeMs } from '../aws-time.ts';
 import { runsEverywhere } from '../replicas/reported-replicas.ts';
 import { LONG_AGO, type Step } from '../step.ts';
 import { watchEmptySlots } from './empty-slots.ts';
-import { findKeptNodes } from './kept-nodes.ts';
+
+/** Every node reads the size record, so it names only this many. */
+const MAX_KEPT_NODES = 10;
 
 /** Returns what this node's task worker must know about the sizing of the cluster. */
 export const workerRole = (state: ReadonlyState): WorkerRole => roleOf(state, hasServiceStarted(state));
@@ -107,3 +110,36 @@ const withoutEndedTasks = (demand: TaskDemand, { scaling }: ReadonlyState): Task
   ...demand,
   running: demand.running.filter(({ node }) => scaling.reports.get(node)?.running !== 0),
 });
+
+/**
+ * Finds the nodes that stay only for tasks that cannot move, so that `synkti status` can name such a task.
+ *
+ * A node counts if its slot is closed, or if it has been oversized for longer than a short task takes.
+ */
+function findKeptNodes(
+  { spec, scaling }: Writable<'scaling'>,
+  {
+    catalog,
+    nodes,
+    demand,
+  }: { readonly catalog: Catalog; readonly nodes: readonly LiveNode[]; readonly demand: TaskDemand },
+  closedSlots: readonly number[],
+  { nowMs }: Step,
+): KeptNode[] {
+  const tasksByNode = new Map(nodes.map(({ id }): [string, TaskDemand['running'][number][]] => [id, []]));
+  for (const task of demand.running) tasksByNode.get(task.node)?.push(task);
+  const before = scaling.oversizedSince;
+  scaling.oversizedSince = new Map();
+  const kept: KeptNode[] = [];
+  for (const { id: node, slot, isLeaving, ...launched } of nodes) {
+    const tasks = tasksByNode.get(node) ?? [];
+    const task = tasks.find(({ isMovable }) => !isMovable)?.id;
+    if (task === undefined || isLeaving) continue;
+    const needs = tasks.map(({ need }) => need);
+    const isOversized = catalog.isMixed && fitInOne(smallerThanNode(catalog, spec, slot, launched), needs);
+    const sinceMs = (isOversized ? before.get(node) : undefined) ?? nowMs;
+    if (isOversized) scaling.oversizedSince.set(node, sinceMs);
+    if (closedSlots.includes(slot) || nowMs - sinceMs >= PAYBACK_MS) kept.push({ node, task });
+  }
+  return kept.sort((a, b) => (a.node < b.node ? -1 : 1)).slice(0, MAX_KEPT_NODES);
+}

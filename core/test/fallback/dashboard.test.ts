@@ -1,8 +1,7 @@
 import { leaseOf, specOf } from '@synkti/jobs/test/tasks/fake-queue';
 import { describe, expect, it } from 'vitest';
 import type { AnyCall } from '../../cloud/fallback-calls.ts';
-import { sampleDashboard } from '../../fallback/dashboard.ts';
-import { readQueueFigures } from '../../fallback/queue-figures.ts';
+import { readQueueFigures, sampleDashboard } from '../../fallback/dashboard.ts';
 import { leaseKey, openKey } from '../../tasks/queue/keys.ts';
 import { serializeLease } from '../../tasks/queue/leases.ts';
 import type { Lease } from '../../tasks/queue/task.ts';

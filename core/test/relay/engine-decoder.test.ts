@@ -1,10 +1,9 @@
 /** vllm/parsers.long.test.ts has the real parsers. Here, they are replies that a test writes. */
 import { expect, it } from 'vitest';
-import { EngineDecoder } from '../../relay/engine-decoder.ts';
+import { EngineDecoder, tokensBeforeStop } from '../../relay/engine-decoder.ts';
 import { contextLengthIn, Lookups } from '../../relay/lookups.ts';
 import { ParserTime } from '../../relay/parser-time.ts';
 import { parseRequest } from '../../relay/request.ts';
-import { tokensBeforeStop } from '../../relay/stopped-tokens.ts';
 import { Transcript } from '../../relay/transcript.ts';
 import { monoMs } from '../../time.ts';
 

@@ -1,6 +1,9 @@
 /** The endpoint of the local cluster. Only a caller with its keys, which are in the user's home folder, gets an answer. */
 import { randomBytes } from 'node:crypto';
-import { LOCAL_REGION, type LocalFiles } from '@synkti/client/local';
+import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { LOCAL_CLUSTER, LOCAL_REGION, type LocalFiles } from '@synkti/client/local';
+import { secretPrefix } from '@synkti/core/tasks/cluster-secrets';
+import { jsonIn } from '@synkti/core/text/json';
 import {
   CredentialIssuer,
   commandActionsOn,
@@ -18,7 +21,6 @@ import {
 } from '@synkti/emulator/parts';
 import { instanceService } from './instance.ts';
 import type { Nodes } from './nodes.ts';
-import { loadSecrets, saveSecrets } from './secrets.ts';
 import { ACCOUNT, GOSSIP_SECRET, LOOPBACK } from './spec.ts';
 
 interface Services {
@@ -65,4 +67,19 @@ export async function startServices(files: LocalFiles, s3: S3, nodes: Nodes, typ
         parameters.put({ Name, Value, Type: 'String', Overwrite: true });
     },
   };
+}
+
+/** Keeps the secrets of the local cluster in a file that only its user can read. */
+function loadSecrets(secrets: Secrets, files: LocalFiles): void {
+  if (!existsSync(files.secrets)) return;
+  const saved = jsonIn(readFileSync(files.secrets, 'utf8'));
+  if (typeof saved !== 'object' || saved === null) throw new Error(`${files.secrets} is damaged. Delete it.`);
+  for (const [name, SecretString] of Object.entries(saved)) secrets.create(name, { SecretString });
+}
+
+function saveSecrets(secrets: Secrets, files: LocalFiles): void {
+  const names = secrets.names().filter((name) => name.startsWith(secretPrefix(LOCAL_CLUSTER)));
+  const text = JSON.stringify(Object.fromEntries(names.map((name) => [name, secrets.read(name).SecretString])));
+  writeFileSync(`${files.secrets}.new`, text, { mode: 0o600, flush: true });
+  renameSync(`${files.secrets}.new`, files.secrets);
 }

@@ -36,7 +36,7 @@ if shares_python && python3 -I .synkti-run/environment.py "$synkti_environment";
 fi
 
 # Sets a variable to a locale of the user's shell, or to one with UTF-8 if the node lacks that. The C library then falls back
-# to ASCII. agent/tasks/execution/missing-locale.ts reads the file.
+# to ASCII. agent/tasks/execution/work-folder.ts reads the file.
 synkti_has_locale() {
   case $(env LC_ALL="$1" locale charmap 2>/dev/null) in '' | ANSI_X3.4-1968 | *ASCII) return 1 ;; esac
 }

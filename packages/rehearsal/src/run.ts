@@ -42,7 +42,6 @@ import { criuAdvice } from './tasks/criu.ts';
 import { watchJobTasks } from './tasks/own/job-tasks.ts';
 import { TaskRun } from './tasks/task-run.ts';
 import { isHurried, isShortened, limitsOf, REQUEST_TIMEOUT_MS, SLOW_MS } from './timings.ts';
-import { until } from './until.ts';
 
 /** Result of a run. */
 export type RunEnd =
@@ -70,6 +69,8 @@ const ARCHIVE_MS = 30_000;
 const MAX_TROUBLES = 5;
 /** The start is given up after this many exits per node. With the pauses between them, they take about 8 s. */
 const HOPELESS_EXITS = 5;
+
+const POLL_MS = 100;
 
 /** Runs one rehearsal, from the start of the emulator to the cleanup. Rejects when the rehearsal itself fails. */
 export async function run(options: RunOptions): Promise<RunEnd> {
@@ -387,4 +388,14 @@ async function playScenario(session: Session, stack: StackRun, tasks: TaskRun | 
   await until(() => false, CALM_MS, signal);
   // The reconciler can start to move a node to another zone at any time, and the checks must not see half of a move.
   if (hasSettled) await until(isSettled, timings.healMs, signal);
+}
+
+/** Waits for a condition. Returns false after the time limit or when the user stops the run. */
+async function until(condition: () => boolean, timeoutMs: number, signal: AbortSignal): Promise<boolean> {
+  const giveUpAt = performance.now() + timeoutMs;
+  while (!condition()) {
+    if (signal.aborted || performance.now() >= giveUpAt) return false;
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  }
+  return !signal.aborted;
 }

@@ -3,9 +3,9 @@
  * the test's first message, and ends when the test disconnects.
  */
 import { createEngine } from '@synkti/agent/drivers/docker-engine';
-import { publishAbilities } from '@synkti/agent/tasks/abilities';
 import { createController } from '@synkti/agent/tasks/controller';
 import { TasksHost } from '@synkti/agent/tasks/host';
+import { publishAbilities } from '@synkti/agent/tasks/load';
 import { createTaskUsers } from '@synkti/agent/tasks/program/task-users';
 import { findSuspension, type Suspension } from '@synkti/agent/tasks/suspend/self-test';
 import { systemClock } from '@synkti/aws/clock';

@@ -3,9 +3,12 @@
  * the objects that have changed. What only some rows need, such as specs and logs, is read when the page shows them.
  */
 
+import { inParallel } from '@synkti/aws/parallel';
 import { specOf } from '@synkti/aws/tasks/end';
 import { type QueueReader, queueReader } from '@synkti/aws/tasks/reader';
+import { isLogDue, longResultText, resultIn } from '@synkti/aws/tasks/result';
 import type { Room } from '@synkti/aws/tasks/room';
+import type { QueueStore } from '@synkti/aws/tasks/store';
 import { moreRecent, type TaskView, withArraysOfRetries } from '@synkti/aws/tasks/view';
 import { executionCost, NO_PRICES, type PriceBook } from '@synkti/client/prices';
 import { type ClusterView, type WaitFacts, type WaitReason, whyBlocked, whyWaiting } from '@synkti/client/view';
@@ -15,10 +18,15 @@ import type { Attempt, TaskSpec } from '@synkti/core/tasks/queue/task';
 import { UserError } from '@synkti/core/text/user-error';
 import {
   dollarText,
+  type EndedTask,
   EndedTasks,
   isAhead,
   needAndFit,
+  type ResultFields,
+  type ResultSummary,
+  resultFields,
   slotFacts,
+  summarizeResult,
   suspendFacts,
   withLateness,
 } from '@synkti/jobs/reports';
@@ -27,7 +35,6 @@ import type { DetailsQuery, StateCounts, TableQuery, TaskDetails, TaskTable } fr
 import { BoardAdvice } from './advice.ts';
 import type { CachedStore } from './cached-store.ts';
 import { DetailsReader, detailsOf } from './details.ts';
-import { BoardResults } from './results.ts';
 import { countStates, groupTasks, type RowSources, type TaskGroup, tableRows, taskRow } from './table.ts';
 
 export interface BoardSource {
@@ -72,6 +79,8 @@ const EMPTY: Queue = {
 
 const STILL_READING = 'The page is still reading the tasks that have ended.';
 const FIRST_TASK = 'To start a task, run: synkti run train.py';
+
+const LOGS_PER_POLL = 8;
 
 export class TaskBoard implements TaskAnswers {
   readonly #source: BoardSource;
@@ -249,4 +258,34 @@ function costText(tasks: readonly TaskView[], prices: PriceBook, nowMs: number):
   const { usd, isIncomplete } = sumCosts(tasks, prices, nowMs);
   if (usd === null) return isIncomplete ? 'unknown' : '';
   return `${dollarText(usd, '<')}${isIncomplete ? '+' : ''}`;
+}
+
+/** Keeps the fields of the results that the page shows. A poll reads only a few of the logs that have long results. */
+class BoardResults {
+  /** By `id.run`. */
+  #results = new Map<string, ResultSummary>();
+
+  fieldsOf({ key }: TaskView): ResultFields | undefined {
+    return this.#results.get(key)?.fields;
+  }
+
+  /** Forgets the results of all other tasks. Throws errors of the store. */
+  async update(store: QueueStore, tasks: Iterable<TaskView | EndedTask>, nowMs: number): Promise<void> {
+    const results = new Map<string, ResultSummary>();
+    const unread: TaskView[] = [];
+    for (const task of tasks) {
+      const result = this.#results.get(task.key) ?? ('journal' in task ? task.result : summarizeResult(task));
+      if (result !== undefined) results.set(task.key, result);
+      if (result?.isLong === true) unread.push(task);
+    }
+    this.#results = results;
+    await inParallel(unread.slice(0, LOGS_PER_POLL), async ({ key, lease }) => {
+      const text = lease && (await longResultText(store, lease));
+      // The log arrives after the end of the task. Until then, the result stays unread, so that a later poll tries
+      // again.
+      if (text === null && lease !== null && isLogDue(lease, nowMs)) return;
+      const fields = text === null ? results.get(key)?.fields : resultFields(resultIn(text).result);
+      results.set(key, { fields: fields ?? new Map(), isLong: false });
+    });
+  }
 }

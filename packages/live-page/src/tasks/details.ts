@@ -1,25 +1,29 @@
 /** Builds the view of one task. Like `synkti tasks show`, it has the command, but neither variables nor secrets. */
 import { specOf } from '@synkti/aws/tasks/end';
+import type { QueueStore } from '@synkti/aws/tasks/store';
 import { endedMs, isFinal, readJournal, type TaskView } from '@synkti/aws/tasks/view';
 import type { NodeRow } from '@synkti/client/view';
 import { realRunText } from '@synkti/core/tasks/continuation/carried';
-import { leaseKey } from '@synkti/core/tasks/queue/keys';
+import { LOGS, leaseKey, logKey, notesKey } from '@synkti/core/tasks/queue/keys';
+import { LIVE_LOG_BYTES } from '@synkti/core/tasks/queue/reports/live-log';
+import { parseNotes } from '@synkti/core/tasks/queue/reports/notes';
 import type { TaskSpec } from '@synkti/core/tasks/queue/task';
 import { countText, showBytes, showMiB, showSpan, timeText } from '@synkti/core/text/format';
 import { MINUTE_MS } from '@synkti/core/units';
 import { leftBehindBy, leftBehindText } from '@synkti/jobs/download';
 import {
+  copyLog,
   type EndedTask,
   fieldText,
   gpuText,
   type ResultFields,
+  readableLog,
   totalUsage,
   withReportedUsage,
   workText,
 } from '@synkti/jobs/reports';
-import type { TaskDetails, TaskRow } from '../task-cards.ts';
+import type { LogCard, TaskDetails, TaskRow } from '../task-cards.ts';
 import type { CachedStore } from './cached-store.ts';
-import { type ReadLog, readLogEnd } from './log.ts';
 import { timelineOf } from './timeline.ts';
 
 /** A node uploads the log and the usage of a task after its end, so the page keeps reading them for this long. */
@@ -37,6 +41,12 @@ interface ClusterFacts {
   readonly result: ResultFields | undefined;
   /** The advice for a task that has failed or was canceled. */
   readonly next?: TaskDetails['facts'];
+}
+
+interface ReadLog {
+  readonly card: LogCard;
+  /** It changes with everything that the card was made of. */
+  readonly version: string;
 }
 
 /** Keeps the task that the user looks at, and reads it again at most once for each poll of the queue. */
@@ -138,4 +148,49 @@ function commandsOf({ state, lease }: TaskView): (readonly [name: string, subcom
   if (!isFinal(state)) return [show, ['cancel the task', 'cancel']];
   if (state !== 'done') return [show, ['run the task again, with the same files', 'retry']];
   return (lease?.output?.files ?? 0) > 0 ? [show, ['download the output', 'get']] : [show];
+}
+
+/**
+ * Reads the end of an execution's log for the page. It reads a log again only if a listing shows a change.
+ *
+ * Returns null if the task has not run yet. @param wanted an execution. If the task lacks it, the last one is read.
+ */
+async function readLogEnd(
+  store: QueueStore,
+  task: TaskView,
+  wanted: number | null,
+  known: ReadLog | null,
+): Promise<ReadLog | null> {
+  const { lease } = task;
+  const attempt = lease?.attempts.find(({ fencingToken }) => fencingToken === wanted) ?? lease?.attempts.at(-1);
+  if (lease === null || attempt === undefined) return null;
+  const { fencingToken: execution, end } = attempt;
+  // After any other end, the lease's tail is that of an earlier execution, and would be shown as this one's output.
+  const tail = end === 'done' || end === 'failed' ? lease.tail : '';
+  const listing = await store.list(`${LOGS}${task.key}/`);
+  const own = listing.entries.filter(({ key }) => key.startsWith(`${LOGS}${task.key}/${execution}.`));
+  const version = JSON.stringify([task.key, execution, end, tail, own.map(({ etag }) => etag)]);
+  if (known?.version === version) return known;
+
+  const whole = own.find(({ key }) => key === logKey(task, execution));
+  const start = Math.max(0, (whole?.bytes ?? 0) - LIVE_LOG_BYTES);
+  const range = whole === undefined || start === 0 ? undefined : { start, end: whole.bytes };
+  const reads: Parameters<typeof copyLog>[0] = {
+    list: async () => listing,
+    copy: (key, write) => store.copy(key, write, key === whole?.key ? range : undefined),
+  };
+  const chunks: Buffer[] = [];
+  await copyLog(reads, { ...task, lease: { ...lease, tail } }, execution, async (chunk) => {
+    chunks.push(Buffer.from(chunk));
+  });
+  const bytes = Buffer.concat(chunks);
+  const isCut = range !== undefined || bytes.length >= LIVE_LOG_BYTES;
+  // The first line of a part is incomplete.
+  const firstByte = isCut ? bytes.subarray(0, -1).indexOf('\n') + 1 : 0;
+  const text = readableLog(bytes.toString('utf8', firstByte)).trimEnd();
+  const empty = end === null ? 'The node has sent no output yet.' : 'The bucket has no log of this execution.';
+  const note = isCut ? `These are the last ${showBytes(LIVE_LOG_BYTES)}.` : text === '' ? empty : '';
+  const stored = own.find(({ key }) => key === notesKey(task, execution));
+  const notes = parseNotes((stored && (await store.get(stored.key)))?.body ?? '');
+  return { card: { execution, text, note, notes }, version };
 }

@@ -2,6 +2,7 @@
  * Adapts the spec of a cluster to one machine, and reports each change. Pure.
  */
 
+import { spawnSync } from 'node:child_process';
 import { instanceSize } from '@synkti/core/hardware/instance-sizes';
 import { DEFAULT_POLICY, POLICY, type PolicySpec } from '@synkti/core/spec/policy';
 import { DEFAULT_SCALING, ssmJson } from '@synkti/core/spec/spec';
@@ -12,7 +13,6 @@ import { DeployError, isObject, type Json, type JsonObject } from '@synkti/emula
 import type { Timings } from '../timings.ts';
 import { type Difference, routine } from './difference.ts';
 import { listOf, poolsOf, specIn } from './places.ts';
-import { pythonDifference } from './python.ts';
 
 export interface RehearsalOptions {
   /** Stubs in place of containers or processes, by workload name. */
@@ -32,6 +32,9 @@ export interface RehearsalOptions {
   /** Default: the preset of the spec. `local` suits nodes on one machine. */
   readonly gossip?: 'lan' | 'local';
 }
+
+/** Amazon Linux 2023 keeps this version as `python3`. */
+const DEFAULT_PYTHON = '3.9';
 
 export const specTimes = ({ pace, waitScale, balancerScale, gossip }: Timings): RehearsalOptions => ({
   timeScale: pace,
@@ -327,3 +330,25 @@ export const stubFor = (exampleService: string, port: number | null, healthPath:
         command: [process.execPath, exampleService, ...(healthPath === null ? [] : [healthPath])],
         inFlightPath: '/in-flight',
       };
+
+function pythonVersionOf(command: string): string | null {
+  const { stdout, status } = spawnSync(command, ['--version'], { encoding: 'utf8', timeout: 30_000 });
+  return status === 0 ? (/\d+\.\d+/.exec(stdout)?.[0] ?? null) : null;
+}
+
+/**
+ * Compares the Python that tasks get on real nodes with the one that they get in a rehearsal.
+ *
+ * Returns a sentence for the report, or null if the versions are equal.
+ * @param selected the option `python` of the workload
+ */
+export function pythonDifference(selected: string | undefined, localVersion = pythonVersionOf): string | null {
+  if (selected !== undefined && /^3\.\d+$/.test(selected) && localVersion(`python${selected}`) === selected)
+    return null;
+  const local = localVersion('python3');
+  if (local === (selected ?? DEFAULT_PYTHON)) return null;
+  const here = local === null ? 'find no Python here' : `run on Python ${local} here`;
+  return selected === undefined
+    ? `Tasks ${here}, but on ${DEFAULT_PYTHON} on Amazon Linux 2023. Set python in Workload.tasks.`
+    : `Tasks ${here}, but on ${selected} on real nodes. Install python${selected} to rehearse with it.`;
+}

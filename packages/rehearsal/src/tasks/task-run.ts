@@ -3,7 +3,7 @@ import { tasksOf } from '@synkti/aws/tasks/room';
 import { type QueueStore, queueStore } from '@synkti/aws/tasks/store';
 import { transferWith } from '@synkti/aws/transfer';
 import { userClientOptions } from '@synkti/client';
-import type { TimelineEvent } from '@synkti/client/checks';
+import { endOf, firstOf, stories, type TimelineEvent } from '@synkti/client/checks';
 import type { NodeRow } from '@synkti/client/view';
 import type { Spec } from '@synkti/core/spec/spec';
 import { planGates } from '@synkti/core/tasks/gates/plan';
@@ -11,13 +11,13 @@ import { violatedRule } from '@synkti/core/tasks/rules';
 import { messageOf } from '@synkti/core/text/error-message';
 import { countText } from '@synkti/core/text/format';
 import { UserError } from '@synkti/core/text/user-error';
+import { HOUR_MS } from '@synkti/core/units';
 import type { AwsEmulator, EmulatorEvent } from '@synkti/emulator';
 import { hashData, submitTasks } from '@synkti/jobs/submit';
 import type { PoolSettings } from '../pools.ts';
 import { estimateMs } from '../scenario/default-plans.ts';
-import { costOf } from './cost.ts';
 import { executionLogFolder, readExecutionLogs } from './execution-log.ts';
-import type { SubmittedTask, TaskFacts } from './facts.ts';
+import type { SubmittedTask, TaskCost, TaskFacts } from './facts.ts';
 import { readAgentEvents } from './own/agent-events.ts';
 import { BucketWatch } from './own/bucket-watch.ts';
 import { type OwnTaskFacts, type OwnTaskSpec, type StoredTask, usableNotices, withUsedFolder } from './own/facts.ts';
@@ -255,4 +255,35 @@ export class TaskRun {
     const stuck = ended > 0 && running === 0 ? this.#register.stuck().size : 0;
     return done + ended + stuck >= this.#tasks.length;
   }
+}
+
+/**
+ * Computes the cost of instances per second, from `running` until termination starts, like EC2. It ignores the minimum charge
+ * of 60 s and the free first hour of interrupted nodes, because a rehearsal's seconds represent longer times.
+ *
+ * @param desired number of on-demand nodes for the comparison. With 0, the same instances are compared.
+ */
+export function costOf(
+  events: readonly TimelineEvent[],
+  pools: readonly PoolSettings[],
+  fromMs: number,
+  toMs: number,
+  desired: number,
+): TaskCost {
+  let usd = 0;
+  let sameOnDemandUsd = 0;
+  let ms = 0;
+  for (const story of stories({ events }).values()) {
+    const { node } = story;
+    const startMs = firstOf(story, 'running')?.atMs ?? Number.POSITIVE_INFINITY;
+    const lived = Math.min(endOf(story) ?? toMs, toMs) - Math.max(startMs, fromMs);
+    const pool = pools.find(({ instanceType, zone }) => instanceType === node.instanceType && zone === node.zone);
+    if (lived <= 0 || pool === undefined) continue;
+    ms += lived;
+    sameOnDemandUsd += (lived / HOUR_MS) * pool.onDemandPrice;
+    usd += (lived / HOUR_MS) * (node.capacityType === 'spot' ? pool.spotPrice : pool.onDemandPrice);
+  }
+  const cheapest = Math.min(...pools.map(({ onDemandPrice }) => onDemandPrice));
+  const onDemandUsd = pools.length === 0 ? 0 : (Math.max(0, toMs - fromMs) / HOUR_MS) * desired * cheapest;
+  return { usd, instanceSeconds: ms / 1_000, onDemandUsd: desired === 0 ? sameOnDemandUsd : onDemandUsd };
 }

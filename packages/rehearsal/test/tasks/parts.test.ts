@@ -11,10 +11,10 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { chainDigest, chainStart, chainState, chainStep, resultIn, resultLine } from '../../src/programs/chain-rule.ts';
 import { estimateMs, tasksPlan } from '../../src/scenario/default-plans.ts';
-import { costOf } from '../../src/tasks/cost.ts';
 import { executionText, parseExecution } from '../../src/tasks/execution-log.ts';
 import type { Execution } from '../../src/tasks/facts.ts';
 import { progressText, Register } from '../../src/tasks/register.ts';
+import { costOf } from '../../src/tasks/task-run.ts';
 import { node } from '../story.ts';
 import { lease } from './facts.ts';
 
