@@ -48,14 +48,18 @@ install_python_tool() {
   command -v "$program"
 }
 
-# Independent witnesses: a linter for templates, two AWS emulators, and the SDK for Python.
+# Independent witnesses: a linter for templates, an AWS emulator, and the SDK for Python.
 install_python_packages() {
   install_python_tool cfn-lint cfn-lint
+  command -v moto_server || install_python_tool moto_server 'moto[server]'
+  python3 -c 'import boto3, cloudpickle' 2> /dev/null || python3 -m pip install --quiet boto3 cloudpickle
+}
+
+# A second AWS emulator by other authors.
+install_ministack() {
   # MiniStack 1.6.4 never completes the stack of our test. This release requires its own version of botocore.
   grep -v '^botocore=' "$PIP_CONSTRAINT" > "$temp/ministack-versions.txt"
   PIP_CONSTRAINT=$temp/ministack-versions.txt install_python_tool ministack ministack==1.5.33
-  command -v moto_server || install_python_tool moto_server 'moto[server]'
-  python3 -c 'import boto3, cloudpickle' 2> /dev/null || python3 -m pip install --quiet boto3 cloudpickle
 }
 
 # An S3 server by other authors.

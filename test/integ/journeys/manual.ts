@@ -24,7 +24,7 @@ const ELSEWHERE: readonly (readonly [command: RegExp, test: string])[] = [
   [/^synkti rehearse --workload /, 'test/integ/journeys/web-server.ts'],
   [/--same-result/, 'test/integ/journeys/same-result.ts'],
   [/--task-file/, 'test/integ/journeys/frameworks.ts'],
-  [/^synkti rehearse( --llm)?$/, '.ci/run'],
+  [/^synkti rehearse( --llm)?$/, '.ci/run and .ci/release containers'],
   [/^synkti rehearse --keep$/, 'test/integ/journeys/shell.ts'],
 ];
 
