@@ -4,16 +4,28 @@
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  globSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { NEEDS_HISTORY, releaseOf, type Version } from '@synkti/testing/releases';
+import { dirname, join } from 'node:path';
+import { isLater, NEEDS_HISTORY, releaseOf, type Version } from '@synkti/testing/releases';
 import { buildSync } from 'esbuild';
 
 const ROOT = join(import.meta.dirname, '../..');
 const MODULES = join(ROOT, 'node_modules');
 /** A release in this folder finds the CDK of the checkout above it. */
 const CACHE = join(MODULES, '.cache/synkti-releases');
+const OWN_SCOPE = '@synkti/';
 /** These parts are what users run. Releases before 0.7.0 have no Python API. */
 const KEPT = ['package.json', 'dist', 'examples', 'python/synkti'];
 
@@ -27,13 +39,18 @@ export function buildRelease(version: Version): string {
   const target = join(CACHE, `${releaseOf(version).commit}-${recipe.digest('hex').slice(0, 8)}`);
   if (existsSync(target)) return target;
   withSources(version, (cwd) => {
-    execFileSync(process.execPath, ['--import', 'tsx', 'scripts/build.ts'], { cwd, stdio: ['ignore', 2, 2] });
+    // The sources of releases up to 0.11.0 need tsx.
+    const loader = isLater(version, '0.11.0') ? [] : ['--import', 'tsx'];
+    execFileSync(process.execPath, [...loader, 'scripts/build.ts'], { cwd, stdio: ['ignore', 2, 2] });
     // This stands in for jsii, which spends most of its time on checking types.
     buildSync({
       absWorkingDir: cwd,
-      entryPoints: ['lib/**/*.ts', 'core/text/cred*.ts'],
-      outbase: '.',
-      outdir: 'dist',
+      entryPoints: ['lib/index.ts'],
+      outfile: 'dist/lib/index.js',
+      bundle: true,
+      external: ['aws-cdk-lib', 'constructs'],
+      platform: 'node',
+      format: 'esm',
       logLevel: 'error',
       target: 'es2022',
     });
@@ -55,15 +72,32 @@ export function withSources<T>(version: Version, use: (folder: string) => T): T 
   }
 }
 
-/** Only a release with a library that this checkout lacks, such as 0.1.0, needs a registry. */
+/**
+ * Installs the libraries that this checkout lacks, in the versions of the release's lock file, and links all others. The
+ * release gets its own workspaces, and never those of this checkout.
+ */
 function addLibraries(cwd: string): void {
-  const { devDependencies } = JSON.parse(readFileSync(join(cwd, 'package.json'), 'utf8'));
-  // Only the tests of a release have used amaro.
-  if (Object.keys(devDependencies).every((name) => name === 'amaro' || existsSync(join(MODULES, name)))) {
-    symlinkSync(MODULES, join(cwd, 'node_modules'));
-  } else {
+  const path = join(cwd, 'package.json');
+  const manifest = readFileSync(path, 'utf8');
+  const { name, devDependencies, workspaces = [] } = JSON.parse(manifest);
+  const libraries = globSync(['[^@.]*', '@*/*'], { cwd: MODULES }).filter((one) => !one.startsWith(OWN_SCOPE));
+  const missing = Object.entries(devDependencies).filter(
+    ([one]) => !libraries.includes(one) && !one.startsWith(OWN_SCOPE),
+  );
+  if (missing.length > 0) {
+    writeFileSync(path, JSON.stringify({ name, devDependencies: Object.fromEntries(missing) }));
     const flags = ['--ignore-scripts', '--loglevel=error', '--no-audit', '--no-fund', '--prefer-offline'];
     execFileSync('npm', ['ci', ...flags], { cwd, stdio: ['ignore', 2, 2] });
+    writeFileSync(path, manifest);
+  }
+  const link = (library: string, target: string): void => {
+    const at = join(cwd, 'node_modules', library);
+    mkdirSync(dirname(at), { recursive: true });
+    if (!existsSync(at)) symlinkSync(target, at);
+  };
+  for (const library of libraries) link(library, join(MODULES, library));
+  for (const folder of globSync(workspaces, { cwd })) {
+    link(JSON.parse(readFileSync(join(cwd, folder, 'package.json'), 'utf8')).name, join(cwd, folder));
   }
 }
 
