@@ -26,12 +26,10 @@ export async function readAlarms(
     const page = await client.send(command, options);
     for (const alarm of [...(page.MetricAlarms ?? []), ...(page.CompositeAlarms ?? []), ...(page.LogAlarms ?? [])]) {
       const since = alarm.StateTransitionedTimestamp ?? alarm.StateUpdatedTimestamp;
-      const configured = alarm.AlarmConfigurationUpdatedTimestamp;
       found.push({
         name: alarm.AlarmName ?? '',
         isFiring: alarm.StateValue === 'ALARM',
         sinceMs: wallMs(since?.getTime() ?? 0),
-        ...(configured && { configuredMs: wallMs(configured.getTime()) }),
         reason: alarm.StateReason ?? '',
       });
     }

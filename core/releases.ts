@@ -4,7 +4,7 @@
 export const UNPUBLISHED_RELEASE = '0.10.0';
 
 /** The releases through which an upgrade to this one leads, oldest first. Each release adds the one before it. */
-export const UPGRADE_STEPS: readonly string[] = [UNPUBLISHED_RELEASE];
+export const UPGRADE_STEPS: readonly string[] = [UNPUBLISHED_RELEASE, '0.11.0'];
 
 /** Returns a key by which a candidate such as 1.0.0-rc.1 sorts before its release. */
 const sortKey = (release: string): string => (release.includes('-') ? release : `${release}z`);

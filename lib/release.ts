@@ -1,2 +1,2 @@
 /** The release that a cluster publishes: see core/releases.ts. A test compares it with package.json. */
-export const RELEASE = '0.11.0';
+export const RELEASE = '0.12.0';

@@ -80,8 +80,6 @@ export interface AlarmView {
   readonly isFiring: boolean;
   /** When the alarm entered its state, by CloudWatch's clock. */
   readonly sinceMs: WallMs;
-  /** When the alarm was created or last changed. It is absent if that is unknown. */
-  readonly configuredMs?: WallMs;
   /** CloudWatch's explanation of the state. */
   readonly reason: string;
 }

@@ -2,7 +2,6 @@
  * The fields that a member has gained since the layout of codec.ts was fixed. Each travels as an entry such as `disk=100` at
  * the end of the list of cached data, where a node that does not know it ignores it and passes it on. Digests contain no `=`.
  */
-import { GOSSIP_RULES } from '../skew.ts';
 import { type LaterFields, MAX_CACHED_DATA, type Meta, S3_LACKS, TURN_PHASES } from './member.ts';
 
 type Values = { [Name in keyof LaterFields]-?: NonNullable<LaterFields[Name]> };
@@ -20,7 +19,6 @@ const amount = (text: string): number | undefined => (/^[1-9]\d{0,9}$/.test(text
 
 /** The entries are sent in this order. */
 const ENTRIES: { readonly [N in Name]: Entry<Values[N]> } = {
-  rules: { prefix: 'rules=', write: String, read: (text) => (text === GOSSIP_RULES ? text : undefined) },
   turn: {
     prefix: 'canary=',
     write: ({ phase, failures }) => `${phase}:${failures}`,

@@ -1,6 +1,5 @@
 import type { SlotLaunch } from '../cloud/slot-generation.ts';
 import type { DrainCause } from '../interruption/causes.ts';
-import type { GOSSIP_RULES } from '../skew.ts';
 import type { WallMs } from '../time.ts';
 
 export interface Address {
@@ -28,8 +27,6 @@ export type S3Lack = (typeof S3_LACKS)[number];
 
 /** The fields that the fixed layout lacks: see entries.ts. */
 export interface LaterFields {
-  /** No node of this release reads this: see skew.ts. */
-  readonly rules?: typeof GOSSIP_RULES | undefined;
   readonly turn?: PublishedTurn | undefined;
   /** The smaller batch that the node asks for, because EC2 has refused its launch. */
   readonly batchLimit?: number | undefined;

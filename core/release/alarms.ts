@@ -17,7 +17,7 @@
 import type { AlarmView } from '../cloud/calls.ts';
 import { MAX_ALARMS } from '../spec/deployment.ts';
 import { failedByOf } from '../stored/release/history.ts';
-import { HOUR_MS, MINUTE_MS } from '../units.ts';
+import { MINUTE_MS } from '../units.ts';
 import type { Rollout } from './rollout-format.ts';
 
 /**
@@ -25,9 +25,6 @@ import type { Rollout } from './rollout-format.ts';
  * and the metrics of a load balancer are minutes late.
  */
 const OUTAGE_ALARM_MS = 10 * MINUTE_MS;
-
-/** CloudFormation writes the spec within this time after it has created an alarm. */
-const CREATION_MS = HOUR_MS;
 
 /** A rollout, with what the node knows about the construct's alarms on server errors. */
 export interface JudgedRollout extends Rollout {
@@ -38,11 +35,8 @@ export interface JudgedRollout extends Rollout {
   readonly alarmDelayMs: number;
 }
 
-/** The previous release noted no alarms in the record, so the alarm's age must agree. */
-const isNewAlarm = ({ name, configuredMs }: AlarmView, rollout: JudgedRollout): boolean =>
-  rollout.errorAlarms.includes(name) &&
-  !rollout.knownAlarms.includes(name) &&
-  (configuredMs === undefined || configuredMs > rollout.startedMs - CREATION_MS);
+const isNewAlarm = ({ name }: AlarmView, { errorAlarms, knownAlarms }: JudgedRollout): boolean =>
+  errorAlarms.includes(name) && !knownAlarms.includes(name);
 
 const isEarly = ({ name, sinceMs }: AlarmView, { errorAlarms, servedMs, alarmDelayMs }: JudgedRollout): boolean =>
   errorAlarms.includes(name) && sinceMs < (servedMs ?? sinceMs) + alarmDelayMs;

@@ -4,7 +4,6 @@ import type { CloudErrorKind, NodeView, Outcome } from '../cloud/calls.ts';
 import type { SlotLaunch } from '../cloud/slot-generation.ts';
 import type { Member, Meta } from '../gossip/member.ts';
 import { seededRng } from '../rng.ts';
-import { GOSSIP_RULES } from '../skew.ts';
 import { DEFAULT_POLICY } from '../spec/policy.ts';
 import type { PolicySpec, Spec } from '../spec/spec.ts';
 import { type Context, monoMs, type Rng, wallMs } from '../time.ts';
@@ -74,7 +73,6 @@ export function metaOf(change: Partial<Meta> = {}): Meta {
     freeGpuMemoryMiB: 0,
     newestTaskAt: 0,
     cachedData: [],
-    rules: GOSSIP_RULES,
     workload: 'healthy',
     runningReplicas: 0,
     healthyReplicas: 0,

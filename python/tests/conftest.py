@@ -77,7 +77,7 @@ def run(start):
     return run
 
 
-RELEASES = ["0.7.0", "0.8.0", "0.9.0", "0.10.0"]
+RELEASES = ["0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0"]
 
 
 @pytest.fixture(scope="session", params=RELEASES)

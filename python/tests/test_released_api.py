@@ -10,7 +10,7 @@ from conftest import RELEASES, using
 from public_api import public_api
 
 # The changelog has each of these.
-ANNOUNCED = ["Task.cancel has changed its keyword keep_files from {'default': 'False'} to {'default': 'True'}"]
+ANNOUNCED = []
 
 
 def breaks(old, new):

@@ -20,7 +20,7 @@ it('shows, downloads, continues, and retries a task with chunks, and explains a 
     readFileSync(join(lab.directory, folder, 'large')).equals(readFileSync(join(lab.directory, 'original')));
   lab.startNode();
   await submit('--id', 'first');
-  expect((await lab.settle()).get('first')?.spec?.requires).toEqual(['chunks']);
+  expect((await lab.settle()).get('first')?.spec?.requires).toBeUndefined();
   expect((await lab.synkti('tasks', 'show', 'first')).said).toMatch(/Last save read 5.7 MiB and uploaded 5.7 MiB in /);
   expect((await lab.synkti('tasks', 'get', 'first', 'saved', '--checkpoint')).code).toBe(0);
   expect(isOriginal('saved')).toBe(true);

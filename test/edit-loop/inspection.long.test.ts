@@ -47,7 +47,7 @@ it('a user looks into a member of an array', async () => {
     out: 'Not copied into both: 1 of 1 file.\n',
     err: expect.stringContaining('not a copy from this task'),
   });
-  expect(await lab.synkti('tasks', 'cancel', 'a', '--keep-files')).toMatchObject({
+  expect(await lab.synkti('tasks', 'cancel', 'a')).toMatchObject({
     code: 0,
     advice: [['tasks', 'get', 'a', '--kept']],
   });

@@ -53,8 +53,10 @@ export async function openLab(offers: Pick<TasksWorkload, 'inspection'> = {}) {
   const bucket = await startCluster([secretsService(secrets)]);
   const { store, directory, url } = bucket;
   const ssm = new SSMClient(clientConfig(url));
-  const Value = `bucket=${store.bucket},features=${Object.keys(FEATURES).join(' ')}`;
-  await ssm.send(new PutParameterCommand({ Name: '/synkti/training/attributes', Type: 'String', Value }));
+  const Value = `bucket=${store.bucket},features=${Object.keys(FEATURES).join(' ')},release=source`;
+  await ssm.send(
+    new PutParameterCommand({ Name: '/synkti/training/attributes', Type: 'String', Overwrite: true, Value }),
+  );
   const workloads = SPEC.workloads.map((one) => ({ ...one, ...offers }));
   const spec = { Name: '/synkti/training/spec', Type: 'String', Overwrite: true } as const;
   await ssm.send(new PutParameterCommand({ ...spec, Value: JSON.stringify({ ...SPEC, workloads }) }));

@@ -105,13 +105,14 @@ it('accepts the flags only for the base without the fallback, and a deadline any
 });
 
 it('refuses the flags on a cluster of an earlier release', async () => {
-  await putParameter('training/attributes', `bucket=${SPEC.bucket},features=cpus`);
+  await putParameter('training/attributes', `bucket=${SPEC.bucket},features=cpus,release=source`);
   const said = expect.stringContaining('Deploy the cluster with Synkti 0.9.0 first');
   expect(await type('submit --on-demand-after 1 -- true')).toMatchObject({ code: 2, said });
 });
 
 it('drops the option on the cluster of a rehearsal without an app', async () => {
   await putParameter('rehearsal/spec', JSON.stringify({ ...SPEC, cluster: 'rehearsal' }));
+  await putParameter('rehearsal/attributes', ',release=source');
   const said = expect.stringContaining('a rehearsal ignores');
   expect(await type('submit --cluster rehearsal --id a --on-demand -- true')).toMatchObject({ code: 0, said });
   expect(await submitted(lab.bucket, 'a')).not.toHaveProperty('onDemandAfter');

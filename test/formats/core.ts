@@ -1,5 +1,4 @@
 /** The functions of each release that the tests compare. */
-export { readStackRequest } from '@synkti/core/fallback/stack';
 export { decodeExchange, decodeMessages, encodeExchange, encodeMessages } from '@synkti/core/gossip/codec';
 export { createNode, nextDeadlineMs, stepNode } from '@synkti/core/node/node';
 export { parseSize, sizeText } from '@synkti/core/scaling/size';

@@ -59,10 +59,18 @@ const READERS: Readonly<Record<string, (text: string) => unknown>> = {
   'tasks/checkpoints/.*states': parseStates,
   'tasks/checkpoints/kept': withFormat(parseKeptFiles),
   'tasks/checkpoints/.*/data$': withFormat(parseDataVersions),
-  'tasks/checkpoints': (text) => ({
-    ok: true,
-    value: JSON.parse(writeManifest(wholeOf(current.parseManifest(text)))),
-  }),
+  'tasks/checkpoints': (text) => {
+    const manifest = wholeOf(current.parseManifest(text));
+    // Up to 0.11.0, each link was also a pair of empty folders.
+    const ends = (text.includes('.synkti-links/') ? manifest.links : []).flatMap(({ path, target }, index) => [
+      `.synkti-links/${index}/from/${path}`,
+      `.synkti-links/${index}/to${target && `/${target}`}`,
+    ]);
+    return {
+      ok: true,
+      value: JSON.parse(writeManifest({ ...manifest, emptyFolders: [...manifest.emptyFolders, ...ends] })),
+    };
+  },
   'tasks/logs/usage': (text) => ({ ok: true, value: { format: 1, executions: wholeOf(parseUsageReport(text)) } }),
   'tasks/logs/versions/': withFormat(parsePins),
   'tasks/logs/.*\\.versions\\.': withFormat(parseUsedVersions),
@@ -235,6 +243,12 @@ describe('the previous release reads what this release', NEEDS_HISTORY, () => {
       earlier.parseNote(current.writeNote({ type: 'take', task: 'train-7.1', fencingToken: 3, checkpoint: CHECKPOINT }))
         .ok,
     ).toBe(true);
+  });
+
+  it.each([true, false])('writes into a manifest, with isConfirmed %s', async (isConfirmed) => {
+    const contents = { files: [], emptyFolders: ['none'], links: [{ path: 'latest', target: 'none' }], isConfirmed };
+    const manifest = { format: 2, task: 'a.1', fencingToken: 1, seq: 1, ...contents } as const;
+    expect((await earlierRelease()).parseManifest(writeManifest(manifest))).toEqual({ ok: true, value: manifest });
   });
 
   it('writes into a spec, and both compute the same revision', async () => {

@@ -79,8 +79,6 @@ KINDS=link PAUSE=3600 exec sh steps.sh
 /** The previous release submits the task, and both download its result. */
 const JOB = `set -ex
 ${OLD} submit --id moves --workdir project --checkpoint ck --checkpoint-interval none --notify none --output out -- sh moves.sh
-bucket=$(aws ssm get-parameter --name /synkti/web/spec --query Parameter.Value --output text | grep -oP '"bucket":"\\K[^"]+')
-aws s3 cp --quiet --recursive --exclude '*' --include '*-moves.1' s3://$bucket/tasks/open/ open
 ${OLD} tasks follow moves
 ${OLD} tasks get moves by-old
 synkti tasks get moves by-new
@@ -122,8 +120,6 @@ function upgradeAndRollBack(user: User): void {
     /The current app replaces all nodes of the former one while N-1 nodes serve complete after/,
     /The former app replaces all nodes again:? complete after/,
   ]);
-  const spec = user.shell('cat open/*');
-  check(!JSON.parse(spec).requires?.includes('chunks'), 'the task was submitted with whole-file checkpoints', spec);
   const starts = read('starts');
   // A node that is interrupted before its checkpoint is stored makes the next one repeat the step.
   const places = [...new Set(starts.match(/(?<=^works ).*/gm))].join(', ');

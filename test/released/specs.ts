@@ -5,18 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
  * The places at which the spec of an existing app may differ from that of the previous release. `*` is any index or name. The
  * changelog must describe each change that users notice.
  */
-const CHANGES: readonly string[] = [
-  'deployment.alarms.1',
-  'deployment.bakeTimeMs',
-  'deployment.isBakeTimeDefault',
-  'deployment.errorAlarms',
-  'deployment.errorAlarms.*',
-  'deployment.maxSurgePercent',
-  'policy.requestMs',
-  'workloads.*.hubModel',
-  'workloads.*.environment.ENGINES_CLUSTER',
-  'workloads.*.chunkedCheckpoints',
-];
+const CHANGES: readonly string[] = [];
 
 /** Each release has another agent, and so another boot script. */
 const DIGEST = 'launch.templateDigest';

@@ -34,7 +34,7 @@ it('names earlier releases only where their forms are read or written', () => {
     ({ path, text }) =>
       !isTest(path) &&
       !MAY_NAME_RELEASES.test(path) &&
-      /(?<![\w.=])0\.([1-9]|10)\.0(?!\.?\d)|(before|since) 0\.[1-9]\b|@compat/.test(text),
+      /(?<![\w.=])0\.([1-9]|1\d)\.0(?!\.?\d)|(before|since) 0\.[1-9]\b|@compat/.test(text),
   );
   expect(named.map(({ path }) => path)).toEqual([]);
 });

@@ -140,7 +140,7 @@ async function fillBucket(user: User, bucket: string): Promise<Recording['execut
 
   submit(`--id canceled ${OUTPUT} -- sh -c 'echo early | tee out/left; touch ${user.folder}/started; sleep 900'`);
   await user.repeat('ls', /^started$/m);
-  synkti(`tasks cancel canceled ${since('0.7.0') ? '--keep-files' : ''}`);
+  synkti(`tasks cancel canceled ${since('0.7.0') && !since('0.11.0') ? '--keep-files' : ''}`);
   if (since('0.4.0')) {
     submit(
       `--id blocked --data task:half-whole ${OUTPUT} -- sh -c 'mkdir -p out; cat $SYNKTI_DATA_DIR/0/result | tee out/result'`,

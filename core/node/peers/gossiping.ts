@@ -8,7 +8,6 @@ import { type SlotLaunch, slotLabel } from '../../cloud/slot-generation.ts';
 import { isName } from '../../gossip/bytes.ts';
 import { type GossipEvent, member, stepGossip } from '../../gossip/gossip.ts';
 import { type Address, CACHED_DATA_LENGTH, MAX_CACHED_DATA, MAX_PROVISIONING, type Meta } from '../../gossip/member.ts';
-import { GOSSIP_RULES } from '../../skew.ts';
 import { after } from '../../time.ts';
 import type { ReadonlyState, Writable } from '../access.ts';
 import { trackImmovableTasks } from '../drain/long-tasks.ts';
@@ -156,7 +155,6 @@ export function buildMeta(state: ReadonlyState): Meta {
     freeMemoryMiB: published.freeMemoryMiB,
     freeGpuMemoryMiB: published.freeGpuMemoryMiB,
     cachedData: published.cachedData,
-    rules: GOSSIP_RULES,
     turn: publishedTurn(state.repair),
     batchLimit: state.batch.limit?.size,
     diskGiB: identity.diskGiB,

@@ -34,7 +34,7 @@ interface Implied {
 }
 
 /**
- * Up to 0.10.0, the manifest of a confirmed state ended with a newline, and each link was a pair of empty folders with the
+ * Up to 0.11.0, the manifest of a confirmed state ended with a newline, and each link was a pair of empty folders with the
  * same number. A link that lacks one of its ends is dropped.
  *
  *     .synkti-links/0/from/latest

@@ -106,7 +106,6 @@ describe('the gossip wire format', () => {
         freeMemoryMiB: WHOLE_MAX,
         freeGpuMemoryMiB: WHOLE_MAX,
         newestTaskAt: WHOLE_MAX,
-        rules: undefined,
         // Later releases may send longer entries.
         cachedData: Array.from({ length: MAX_CACHED_DATA }, () => 'x'.repeat(64)),
         specVersion: WHOLE_MAX,
@@ -127,7 +126,7 @@ describe('the gossip wire format', () => {
     expect(unsendable(member)).toContain('digest');
     const many = {
       ...member,
-      meta: { ...meta, rules: undefined, cachedData: Array.from({ length: 12 }, (_, n) => `d${n}`) },
+      meta: { ...meta, cachedData: Array.from({ length: 12 }, (_, n) => `d${n}`) },
     };
     const back = decodeMessages(encodeMessages([{ type: 'alive', member: many }]));
     expect(back.ok && back.value[0]?.type === 'alive' && back.value[0].member.meta.cachedData).toHaveLength(

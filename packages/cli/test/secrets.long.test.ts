@@ -31,7 +31,7 @@ beforeAll(async () => {
     Name: '/synkti/train/attributes',
     Type: 'String',
     Overwrite: false,
-    Value: 'a,features=clusterSecrets',
+    Value: 'a,features=clusterSecrets,release=source',
   });
 });
 afterAll(() => emulator.stop());

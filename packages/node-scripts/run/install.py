@@ -56,7 +56,7 @@ CAUSES = {
         "The node is missing Git, a compiler, or Python's headers. Repeat your up command, or set systemPackages in"
         " Workload.tasks. With --local, install them on this machine."
     ),
-    DOWNLOAD_FAILED: UNREACHABLE,  # A node of 0.10.0 tries again only after exactly this text.
+    DOWNLOAD_FAILED: UNREACHABLE,
     r"Git operation failed|401 Unauthorized|403 Forbidden": (
         "The node was denied access to a package, and does not have your logins. For a private index, store the current"
         " password as a secret, and pass that to the --secret flag of up (see docs/up.md). Otherwise, put the wheel into"

@@ -10,7 +10,7 @@ describe('report', () => {
     const { html } = await render({ ...kinds[0], seed: 4711 });
     const own = html.replace(plotly.replaceAll('</script', '<\\/script'), '');
     expect(own).toContain('Seed 4711');
-    expect(own).toContain('Synkti 0.11.0');
+    expect(own).toContain('Synkti 0.12.0');
     expect(own).toContain('&quot;preemptionRate&quot;: 0.3');
     expect(own).not.toMatch(/(src|href)="(?!data:)/);
     expect(own).not.toContain('http');

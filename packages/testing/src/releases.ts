@@ -13,6 +13,7 @@ export const RELEASES = [
   { version: '0.8.0', commit: 'd50abdc0' },
   { version: '0.9.0', commit: 'ea48e0c0' },
   { version: '0.10.0', commit: 'f753910d' },
+  { version: '0.11.0', commit: '5f9cf5b9' },
 ] as const;
 
 export type Version = (typeof RELEASES)[number]['version'];

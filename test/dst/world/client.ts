@@ -93,7 +93,7 @@ const RESPONSES: Readonly<Record<string, (world: World, input: Input) => object>
   DescribeInstanceTypesCommand: () => ({}),
   GetConsoleOutputCommand: () => ({}),
   /** The attributes of a stack that has every feature. */
-  GetParameterCommand: () => ({ Parameter: { Value: `,features=${Object.keys(FEATURES).join(' ')}` } }),
+  GetParameterCommand: () => ({ Parameter: { Value: `,features=${Object.keys(FEATURES).join(' ')},release=source` } }),
   GetObjectCommand: ({ s3 }, { Key = '' }) => {
     const found = s3.objects.get(Key);
     if (found === undefined)

@@ -6,7 +6,6 @@
  */
 
 import { FORMAT } from '../../../formats.ts';
-import { manifestText } from '../../../skew.ts';
 import { type Field, optional, Problem, type ReadBy, type Readers } from '../../../spec/field.ts';
 import { impliedByManifest, type WholeFile, wholeFile } from '../../../stored/tasks/manifests.ts';
 import { sumOf } from '../../../sum.ts';
@@ -117,7 +116,7 @@ export function manifest(field: Field, text: string): Manifest {
 }
 
 export function writeManifest(manifest: Manifest): string {
-  if (manifest.format === FORMAT.manifest) return manifestText(manifest);
+  if (manifest.format === FORMAT.manifest) return JSON.stringify(manifest);
   const packs = [...packsOf(manifest.files).values()];
   const indexes = new Map(packs.map(({ key }, index) => [key, index]));
   const files = manifest.files.map((file) => ({
@@ -125,7 +124,7 @@ export function writeManifest(manifest: Manifest): string {
     mode: file.mode,
     chunks: chunksOf(file).map(({ pack, offset, bytes, sha256 }) => [indexes.get(pack.key), offset, bytes, sha256]),
   }));
-  return manifestText({ ...manifest, packs, files });
+  return JSON.stringify({ ...manifest, packs, files });
 }
 
 function hasAncestorIn(paths: ReadonlySet<string>, path: string): boolean {

@@ -2,10 +2,9 @@
  * The `tail` of a lease is the program's own log, and often its result, so it stays exact. If the program has printed one
  * of its secrets there, the lease also has an `excerpt` without it. Messages, pages, and reasons of failures quote that.
  */
-import { tailHash } from '../../../skew.ts';
 import { truncateTail } from '../leases.ts';
 import type { Lease } from '../task.ts';
-import { keptOf } from './tail-facts.ts';
+import { keptOf, tailHash } from './tail-facts.ts';
 
 export type Quotable = Pick<Lease, 'tail' | 'excerpt'>;
 

@@ -1,5 +1,5 @@
 /** What a node knows about the tail that it writes into a lease. For a tail without these facts, see stored/tasks/tails.ts. */
-import { tailHash } from '../../../skew.ts';
+import { hash32 } from '../../../rng.ts';
 import { optional, type ReadBy, type Readers } from '../../../spec/field.ts';
 
 /** Users see these words, also in JSON and in events. */
@@ -38,6 +38,9 @@ const FINDINGS = {
 
 /** What a node has found out about a failure. */
 export interface Findings extends ReadBy<typeof FINDINGS> {}
+
+/** Ties a lease's facts and its excerpt to their tail. A stored lease can have those of an earlier tail, and readers ignore them. */
+export const tailHash = (tail: string): number => hash32(tail);
 
 export const TAIL_FACTS = {
   tailHash: (field) => field.integer(0, 2 ** 32),

@@ -30,7 +30,6 @@ describe('the published record of a node', () => {
       freeMemoryMiB: 960,
       freeGpuMemoryMiB: 128,
       cachedData: ['a', 'b'],
-      rules: '0.5',
       newestTaskAt: 7,
     });
   });

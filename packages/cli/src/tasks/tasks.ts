@@ -84,8 +84,6 @@ export function register(program: Command): void {
       .command('cancel')
       .description('Cancel tasks. Running ones keep their files and their last completed save.')
       .argument('<id...>')
-      // The previous release's manual has this flag, which is the default.
-      .addOption(new Option('--keep-files').hideHelp())
       .option(...IGNORE_UNKNOWN),
   ).action(act((queue, ids, flags) => cancel(queue, ids, finding(flags))));
   addClusterOptions(

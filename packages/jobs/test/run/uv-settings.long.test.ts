@@ -10,7 +10,6 @@ import { machine, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { zip } from '@synkti/aws/zip';
-import { installerFailureIn } from '@synkti/core/stored/tasks/tails';
 import { PYTHON } from '@synkti/testing/programs';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { PackageRequest } from '../../src/run/packages.ts';
@@ -188,8 +187,6 @@ describe('the real uv', { tags: ['python'], skip: PYTHON === null }, () => {
     const { stdout, stderr } = await repeated(list, { acme: '2' }).catch((error) => error);
     expect(stderr).toContain('The installation failed');
     expect(JSON.parse(stdout)).toEqual({ problem: isDownload ? 'index' : 'packages' });
-    // A node of 0.10.0 reads only the text.
-    expect(installerFailureIn(stderr)).toEqual(JSON.parse(stdout));
   });
 
   it.each([INDEX, SOURCE])('takes an active environment and --with from %s', async (uv) => {

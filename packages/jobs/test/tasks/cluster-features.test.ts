@@ -21,10 +21,9 @@ async function submit(answer: string | Error, task: TaskSpec, local?: { release:
 }
 
 it.each([
-  'b,r,s,features=cpus',
-  'b,r,s,features=later cpus,more',
-  'b,r,s,features=cpus,up=0.10.0',
-  'b,r,s,features=cpus,release=0.10.0',
+  'b,r,s,features=later cpus,more,release=0.11.0',
+  'b,r,s,features=cpus,up=0.11.0',
+  'b,r,s,features=cpus,release=0.11.0',
   'b,r,s,features=cpus,release=7.0.0',
   DENIED,
 ])('accepts a task on a cluster with %s', (answer) => expect(submit(answer, WITH_CPUS)).resolves.toBeUndefined());
@@ -35,15 +34,25 @@ it.each(['release=0.9.0', 'up=0.8.0'])('refuses even a plain task on a cluster w
   ),
 );
 
+it.each(['', ',up=0.10.0'])('refuses a plain task on a cluster of 0.10.0 with %j', (item) =>
+  expect(submit(`b,r,s,features=cpus${item}`, PLAIN)).rejects.toThrow(
+    /runs Synkti 0\.10\.0, .* in turn, .*: 0\.11\.0, /,
+  ),
+);
+
 it('goes by the release of a local cluster that still runs', async () => {
   await expect(submit('b,,,features=cpus', PLAIN, { release: '0.9.0' })).rejects.toThrow('synkti down --local');
-  await expect(submit('b,,,features=cpus', LATER, { release: '0.10.0' })).rejects.toThrow('synkti down --local');
-  await submit('b,,,features=cpus', WITH_CPUS, { release: '0.10.0' });
+  await expect(submit('b,,,features=cpus', LATER, { release: '0.11.0' })).rejects.toThrow('synkti down --local');
+  await submit('b,,,features=cpus', WITH_CPUS, { release: '0.11.0' });
 });
 
 it.each([
-  ['b,r,s,features=each', WITH_CPUS, /^Task 1 needs Synkti 0.4.0 for its feature "cpus", .* Deploy the cluster with/],
-  ['b,r,s,features=cpus', LATER, /needs a newer Synkti for its feature "later"/],
+  [
+    'b,r,s,features=each,release=0.11.0',
+    WITH_CPUS,
+    /^Task 1 needs Synkti 0.4.0 for its feature "cpus", .* Deploy the cluster with/,
+  ],
+  ['b,r,s,features=cpus,release=0.11.0', LATER, /needs a newer Synkti for its feature "later"/],
   [DENIED, LATER, /Allow ssm:GetParameter on \/synkti\/lab\/attributes/],
 ])('refuses a task whose feature a cluster with %s lacks', (answer, task, message) =>
   expect(submit(answer, task)).rejects.toThrow(message),

@@ -30,6 +30,9 @@ export async function startCluster(services: readonly Service[] = []): Promise<T
   await ssm.send(
     new PutParameterCommand({ Name: '/synkti/training/spec', Type: 'String', Value: JSON.stringify(SPEC) }),
   );
+  await ssm.send(
+    new PutParameterCommand({ Name: '/synkti/training/attributes', Type: 'String', Value: ',release=source' }),
+  );
   ssm.destroy();
   return bucket;
 }

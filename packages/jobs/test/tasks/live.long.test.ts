@@ -35,6 +35,9 @@ beforeAll(async () => {
   const ssm = new SSMClient(clientConfig(endpoint.url));
   const Value = JSON.stringify(spec);
   await ssm.send(new PutParameterCommand({ Name: '/synkti/training/spec', Type: 'String', Value }));
+  await ssm.send(
+    new PutParameterCommand({ Name: '/synkti/training/attributes', Type: 'String', Value: ',release=source' }),
+  );
   ssm.destroy();
 });
 

@@ -28,7 +28,8 @@ export async function readSupport(session: Target, cluster: string): Promise<Clu
   const attributes = await readAttributes(await session.client('ssm'), cluster);
   const published = session.local?.release ?? attributes?.('release')[0] ?? attributes?.(UP_ATTRIBUTE)[0];
   const release = published ?? UNPUBLISHED_RELEASE;
-  const tooOld = whyTooOld(cluster, release, VERSION);
+  // A user who may not read the attributes can still submit the tasks whose features every cluster has.
+  const tooOld = attributes === null && published === undefined ? null : whyTooOld(cluster, release, VERSION);
   const isOffered = (name: string): boolean =>
     attributes?.('features').includes(name) ?? !isLaterRelease(FIRST_RELEASES[name] ?? VERSION, release);
   return {

@@ -9,7 +9,6 @@ import { type Transfer, transferWith } from '@synkti/aws/transfer';
 import { type ClusterAccess, openCluster, type Session } from '@synkti/client';
 import type { Advice } from '@synkti/client/terminal';
 import { adviceWithoutApp } from '@synkti/client/up';
-import { askingForChunks } from '@synkti/core/skew';
 import type { GatePlan } from '@synkti/core/tasks/gates/plan';
 import { memberId } from '@synkti/core/tasks/queue/arrays/member-id';
 import { producerOf } from '@synkti/core/tasks/queue/fields';
@@ -124,7 +123,7 @@ export async function checkTasks(
     basis = known.tasks.filter(({ id }) => named.has(id));
   }
   await refuseUnsetSecrets(session, spec, tasks);
-  tasks = withSharedPins(withLabels(tasks.map(askingForChunks), folders), submission.arrays);
+  tasks = withSharedPins(withLabels(tasks, folders), submission.arrays);
   const { carried, notes: continued, ...planned } = await planContinuations(queue, { ...submission, tasks }, arrays);
   tasks = planned.tasks;
   const subjectOf = (index: number): string => `${submission.placeOf(index)}: ${tasks[index]?.id}`;
