@@ -3,8 +3,11 @@
 import { constants } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { TaskView } from '@synkti/aws/tasks/view';
+import type { Session } from '@synkti/client';
 import { LocalClusterEnded } from '@synkti/client/local';
+import { costOf, NO_PRICES, readOnDemand, readSpotHistory } from '@synkti/client/prices';
 import { type Advice, asNotes } from '@synkti/client/terminal';
+import { type OpsNode, readNodes } from '@synkti/client/view';
 import type { Spec } from '@synkti/core/spec/spec';
 import {
   checkpointPathOf,
@@ -15,9 +18,10 @@ import { unchangedText } from '@synkti/core/tasks/queue/files/unchanged-files';
 import type { TaskSpec } from '@synkti/core/tasks/queue/task';
 import { messageOf } from '@synkti/core/text/error-message';
 import { countText, several, showBytes } from '@synkti/core/text/format';
+import { HOUR_MS, SECOND_MS } from '@synkti/core/units';
 import { ClusterDeleted } from '@synkti/jobs';
 import { type GetResult, getRescued, leftBehindNote, sampleKept } from '@synkti/jobs/download';
-import { failureCause, pauseWarnings, readResultRows, readVersions } from '@synkti/jobs/reports';
+import { dollarText, failureCause, pauseWarnings, readResultRows, readVersions } from '@synkti/jobs/reports';
 import { createResultFolder, downloadResults } from '@synkti/jobs/run';
 import { RESULTS_FOLDER } from '@synkti/jobs/submit';
 import { colorsOf } from '../flags.ts';
@@ -34,9 +38,8 @@ import { writeTasksJson } from '../tasks/list-json.ts';
 import { startProgress } from '../tasks/progress.ts';
 import { credentialsNote, keptAdvice, leftOutNote, outsideNote } from '../tasks/stored-files.ts';
 import { endNotes, exitCodeOf, followAll, type Submitted, showsLog } from '../tasks/wait.ts';
-import { reportWaits } from '../tasks/wait-reasons.ts';
+import { reportWaits, type WaitReporter } from '../tasks/wait-reasons.ts';
 import { writeError } from '../terminal.ts';
-import { withLaunches } from './launches.ts';
 import { RunOutput } from './output.ts';
 import { lastNotes } from './warnings.ts';
 
@@ -50,6 +53,11 @@ interface Finished {
 }
 
 const STOPPED: Finished = { code: 130, tasks: [] };
+
+const LOOK_MS = 3 * SECOND_MS;
+const MAX_LOOK_MS = 30 * SECOND_MS;
+/** A sweep can launch hundreds of nodes. */
+const MAX_NODES = 10;
 
 export async function finish(session: CommandSession, accepted: Submitted, spec: Spec): Promise<Finished> {
   const { cluster, store } = accepted;
@@ -220,4 +228,42 @@ function continuedNotes(task: TaskSpec, views: readonly TaskView[]): Advice[] {
     3,
   )} started again with what it had saved in ${folder}/. Earlier files outside it are not in the results. A task that has --checkpoint . from its start keeps all files.`;
   return [{ text }];
+}
+
+async function priceText(session: Session, node: OpsNode, nowMs: number): Promise<string> {
+  const book =
+    node.lifecycle === 'spot'
+      ? { ...NO_PRICES, spot: await readSpotHistory(session, [node], nowMs, nowMs) }
+      : { ...NO_PRICES, onDemand: await readOnDemand(session, [node.instanceType], NO_PRICES.onDemand, []) };
+  const usd = costOf(node, nowMs, nowMs + HOUR_MS, book);
+  return usd === null ? '' : `, ${dollarText(usd)} per hour${session.endpoint === null ? '' : ' (emulated)'}`;
+}
+
+/** Prints the nodes that start while the task waits, and then asks `next`. */
+function withLaunches(session: Session, spec: Spec, say: (text: string) => void, next: WaitReporter): WaitReporter {
+  const seen = new Set<string>();
+  let [dueMs, waitedMs, count] = [0, 0, 0];
+  return async (tasks, nowMs) => {
+    const sinceMs = tasks[0]?.submittedMs ?? nowMs;
+    const ready = new Set(tasks.flatMap(({ lease }) => lease?.attempts.at(-1)?.instanceId ?? []));
+    const isWaiting = tasks.some(({ state, blocked }) => state === 'waiting' && blocked === undefined);
+    if (isWaiting) waitedMs = nowMs;
+    // EC2 lists a new instance with a delay, so a node can take the task before a look has found it.
+    const isUnseen = nowMs - waitedMs < MAX_LOOK_MS && [...ready].some((id) => !seen.has(id));
+    if ((isWaiting || isUnseen) && nowMs >= dueMs) {
+      dueMs = nowMs + Math.min(MAX_LOOK_MS, Math.max(LOOK_MS, (nowMs - sinceMs) / 20));
+      // Users who may only submit tasks cannot see nodes, which the reason for the wait tells them.
+      for (const node of await readNodes(session, spec).catch(() => [])) {
+        const { instanceId: id, instanceType, zone, lifecycle, launchTimeMs, phase, state } = node;
+        if (phase === 'serving') ready.add(id);
+        if (seen.has(id) || (state !== 'pending' && state !== 'running')) continue;
+        seen.add(id);
+        const isNew = launchTimeMs >= sinceMs - SECOND_MS || (!ready.has(id) && phase !== 'draining');
+        if (!isNew || ++count > MAX_NODES) continue;
+        const price = await priceText(session, node, nowMs).catch(() => '');
+        say(`Launched ${instanceType} (${lifecycle}) in ${zone}${price}\n`);
+      }
+    }
+    return next(tasks, nowMs);
+  };
 }

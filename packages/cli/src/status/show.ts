@@ -2,8 +2,10 @@
 
 import { pause } from '@synkti/aws/pause';
 import { openCluster } from '@synkti/client';
-import { measureDisk } from '@synkti/client/local';
+import { type LocalDisk, measureDisk } from '@synkti/client/local';
 import { withFailedRequests } from '@synkti/client/view';
+import { showBytes } from '@synkti/core/text/format';
+import { shellWord } from '@synkti/core/text/split-command';
 import { UserError } from '@synkti/core/text/user-error';
 import { withMissingImages, withWaitingTasks } from '@synkti/jobs/reports';
 import { liveScreen } from '../live-screen.ts';
@@ -13,7 +15,6 @@ import { terminalWidth } from '../table.ts';
 import { writeOut } from '../terminal.ts';
 import type { StatusFlags } from './flags.ts';
 import { statusJson } from './json.ts';
-import { diskText } from './local-disk.ts';
 import { statusText } from './text.ts';
 
 export const showStatus = async (flags: StatusFlags): Promise<void> =>
@@ -58,3 +59,17 @@ export const watchStatus = (flags: StatusFlags, intervalMs: number): Promise<voi
       }
     }),
   );
+
+const bytesText = (bytes: number | null): string => (bytes === null ? 'an unknown amount' : showBytes(bytes));
+
+/** The end of `synkti status --local`: the cluster's use of the disk, and how to free it. */
+const diskText = ({ folder, storedBytes, nodeBytes }: LocalDisk): string => `
+Disk: ${bytesText(storedBytes)} of results, logs, checkpoints, and uploads
+      ${bytesText(nodeBytes)} of installed packages, cached data, and running tasks
+To delete the checkpoints and the kept files of tasks that have ended:
+  synkti tasks clean --local --older-than 0s
+To end the cluster, and delete its packages and cached data:
+  synkti down --local
+To delete everything after that, including results and secrets:
+  rm -r ${shellWord(folder)}
+`;

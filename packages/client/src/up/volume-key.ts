@@ -4,16 +4,24 @@
  * key applies even if encryption by default is off.
  */
 import { classify } from '@synkti/aws/errors';
+import { serviceUrl } from '@synkti/aws/hosts';
 import { UserError } from '@synkti/core/text/user-error';
+import { z } from 'zod';
+import { callJson } from '../account/json-call.ts';
 import type { Session } from '../account/session.ts';
 import { SPOT_ROLE } from '../doctor/gather-iam.ts';
 import { readDefaultKey } from '../doctor/gather-settings.ts';
 import { packagePath } from '../own-files.ts';
 import { type KeyAccess, keyAccess } from './key-policy.ts';
-import { describeKey, type KeyMetadata, readKeyPolicy } from './kms.ts';
 import { KEY_ARN, type UpSettings } from './settings.ts';
 
 const TERMINATES = 'EC2 would terminate each node right after its launch.';
+
+const KMS_TIMEOUT_MS = 20_000;
+
+const metadata = z.object({ Arn: z.string(), KeyManager: z.string(), KeyState: z.string(), KeySpec: z.string() });
+type KeyMetadata = z.output<typeof metadata>;
+
 const manualLink = (): string => `  ${packagePath('docs/permissions.md#imported-volume-keys')}`;
 
 /**
@@ -115,3 +123,21 @@ const spotGrantLines = (arn: string, account: string, region: string): string[] 
   "Unless the role already has a grant, then ask the key's owner to run:",
   `  aws kms create-grant --region ${region} --key-id ${arn} --grantee-principal arn:${arn.split(':')[1]}:iam::${account}:role/aws-service-role/spot.amazonaws.com/${SPOT_ROLE} --operations Decrypt Encrypt GenerateDataKey GenerateDataKeyWithoutPlaintext CreateGrant DescribeKey ReEncryptFrom ReEncryptTo`,
 ];
+
+/**
+ * Returns the ARN, the manager, the state, and the kind of a key.
+ * @param KeyId the ID or an alias of the key, or the ARN of either
+ */
+const describeKey = async (session: Session, KeyId: string): Promise<KeyMetadata> =>
+  z.object({ KeyMetadata: metadata }).parse(await callKms(session, 'DescribeKey', { KeyId })).KeyMetadata;
+
+/** Returns the JSON text of the policy. KMS never shows that of another account's key. */
+const readKeyPolicy = async (session: Session, KeyId: string): Promise<string> =>
+  z.object({ Policy: z.string() }).parse(await callKms(session, 'GetKeyPolicy', { KeyId, PolicyName: 'default' }))
+    .Policy;
+
+function callKms(session: Session, action: string, input: object): Promise<unknown> {
+  const { region } = session;
+  const kms = { name: 'kms', region, url: serviceUrl('kms', region), targetPrefix: 'TrentService' };
+  return callJson(session, { ...kms, jsonVersion: '1.1', timeoutMs: KMS_TIMEOUT_MS }, action, input);
+}

@@ -1,21 +1,23 @@
 /** The folder that `synkti run` sends: the files of a working folder, without the private ones. */
 import { existsSync, readFileSync, realpathSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
-import { dirname, join, posix, relative, sep } from 'node:path';
+import { basename, dirname, join, posix, relative, sep } from 'node:path';
 import { firstEntries } from '@synkti/client/terminal';
 import { sumOf } from '@synkti/core/sum';
 import { BOUNDS, pathProblem } from '@synkti/core/tasks/queue/fields';
 import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
 import { OWN_FOLDER, PRIVATE_CHECKPOINT } from '@synkti/core/tasks/queue/files/run-layout';
+import { holdsCredentials } from '@synkti/core/text/credentials';
 import { messageOf } from '@synkti/core/text/error-message';
 import { UserError } from '@synkti/core/text/user-error';
 import { MIB } from '@synkti/core/units';
 import { decodeText, NO_PART } from '@synkti/user-files';
-import { rulesOf, verdictOn } from '../tasks/upload/ignore-rules.ts';
+import { askGit } from '../git.ts';
+import { uploadedFile } from '../tasks/upload/credentials.ts';
+import { RESULTS_FOLDER, rulesOf, verdictOn } from '../tasks/upload/ignore-rules.ts';
 import type { Scan, ScanEntry, ScanReason } from '../tasks/upload/scan.ts';
 import { withFolders } from '../tasks/upload/snakemake.ts';
 import { scanFolder } from '../tasks/upload/workdir-files.ts';
-import { isPrivateFile, listIgnoredByGit } from './private-files.ts';
 
 /** Matches documents, which do not count as code, because they can name a function without calling it. */
 const DOCUMENT = /\.(md|rst|txt|html|log)$/i;
@@ -221,4 +223,18 @@ function findLinks(scan: Scan, checkpoint: string, { data = [], output = '.' }: 
     [path, target].every((one) => pathProblem(one) === null || one === '.') &&
     !reserved.some((folder) => isAtOrBelow(folder, path) || isAtOrBelow(path, folder));
   return [...scan.withReason('link'), ...scan.files].filter(isUsable).slice(0, BOUNDS.links);
+}
+
+/** True if the name or the content of a project's file clearly shows credentials. */
+const isPrivateFile = (root: string, { path, source, bytes }: Pick<ScanEntry, 'path' | 'source' | 'bytes'>): boolean =>
+  holdsCredentials(uploadedFile(source, bytes, [path, relative(root, realpathSync.native(source))]));
+
+/**
+ * Returns the untracked paths that Git ignores, also by the user's global rules and `.git/info/exclude`. The path of a
+ * folder ends with a slash.
+ */
+function listIgnoredByGit(root: string): ReadonlySet<string> {
+  // Synkti itself has told Git to ignore all of that folder.
+  if (basename(root) === RESULTS_FOLDER) return new Set();
+  return new Set(askGit(root, 'ls-files -z --others --ignored --exclude-standard --directory')?.split('\0'));
 }

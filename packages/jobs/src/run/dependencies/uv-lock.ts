@@ -1,5 +1,9 @@
 /** Reads uv.lock, also that of the workspace around a project. */
-import { dirname, join, posix } from 'node:path';
+
+import { spawnSync } from 'node:child_process';
+import { cpSync, existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join, posix, resolve } from 'node:path';
 import { isUrl } from '@synkti/client/local';
 import { several } from '@synkti/core/text/format';
 import { shellWord } from '@synkti/core/text/split-command';
@@ -10,8 +14,7 @@ import { lockEntryName, lockedVersions, outdatedLockAdvice } from './locks.ts';
 import { allowedPython, declaredRequirements, groupsOf, selectionFlags } from './pyproject.ts';
 import { isSynktiPackage } from './requirements.ts';
 import { type ExtrasAndGroups, type PackageSource, type ProjectFolder, withoutCredentials } from './source.ts';
-import { isStaleForUv, lacksRequirements } from './stale-lock.ts';
-import { packageName } from './versions.ts';
+import { packageName, parseRequirement } from './versions.ts';
 
 const LOCAL_KINDS = ['editable', 'directory', 'virtual', 'path'];
 /** The settings of a workspace that still matter once its versions are locked. */
@@ -201,4 +204,44 @@ export function fromUvLock(folder: ProjectFolder, selected: ExtrasAndGroups, fil
     lacksWorkspace: true,
     advice: [...source.advice, ...(outside.length === 0 ? [] : [{ text: `the task will not have ${unsent}` }])],
   };
+}
+
+/**
+ * Asks the user's uv whether the lock is out of date, without the network. uv would run the project's build backend, so
+ * it gets a copy without any code.
+ * @param members the local packages, relative to the folder of the lock
+ * @returns undefined if uv is missing, or cannot tell
+ */
+function isStaleForUv(folder: string, members: readonly string[]): boolean | undefined {
+  const copy = mkdtempSync(join(tmpdir(), 'synkti-lock-'));
+  try {
+    const files = ['uv.lock', 'uv.toml', ...['.', ...members].map((one) => join(one, 'pyproject.toml'))];
+    for (const path of files.map((one) => resolve(folder, one)).filter(existsSync))
+      cpSync(path, join(copy, path), { dereference: true });
+    const flags = ['--check', '--offline', '--no-cache', '--no-build', '--no-python-downloads'];
+    const { status, stderr } = spawnSync('uv', ['lock', ...flags], { cwd: join(copy, folder), timeout: 20_000 });
+    // uv starts to resolve only after it has rejected the lock.
+    if (status === 1 && /needs to be updated|No solution found/.test(String(stderr))) return true;
+    return status === 0 ? false : undefined;
+  } finally {
+    rmSync(copy, { recursive: true, force: true });
+  }
+}
+
+/**
+ * True if a project's entry in the lock does not record each requirement as it is written now. This check stands in for
+ * that of uv.
+ */
+function lacksRequirements(entry: unknown, requirements: readonly string[]): boolean {
+  const records = [
+    ...listAt(entry, 'metadata.requires-dist'),
+    ...Object.values(tableAt(entry, 'metadata.requires-dev')).flat(),
+  ];
+  return requirements.map(parseRequirement).some(({ name, clauses }) => {
+    const fits = (record: unknown): boolean =>
+      (textsAt(record, 'specifier')[0] ?? '').split(',').sort().join() === clauses.toSorted().join() ||
+      // uv ignores the bounds of a package that comes from no index.
+      ['git', 'url', 'path', 'directory', 'editable', 'virtual'].some((key) => textsAt(record, key).length > 0);
+    return !records.some((one) => lockEntryName(one) === name && fits(one));
+  });
 }

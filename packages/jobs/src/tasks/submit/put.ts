@@ -10,6 +10,7 @@ import { classify, isUnknown } from '@synkti/aws/errors';
 import { inParallel } from '@synkti/aws/parallel';
 import { withdraw } from '@synkti/aws/tasks/end';
 import { catchUp } from '@synkti/aws/tasks/gates';
+import { idsOfArrays } from '@synkti/aws/tasks/ids';
 import { type QueueReader, queueReader } from '@synkti/aws/tasks/reader';
 import { ReservationLost, type ReserveOptions, reserve, unreserved } from '@synkti/aws/tasks/reserve';
 import type { QueueStore } from '@synkti/aws/tasks/store';
@@ -18,12 +19,12 @@ import type { GatePlan } from '@synkti/core/tasks/gates/plan';
 import { MAX_GATES_TOLD_AT_ONCE } from '@synkti/core/tasks/gates/progress';
 import { withoutIndexes } from '@synkti/core/tasks/gates/ranges';
 import { arrayParts, coversTask } from '@synkti/core/tasks/queue/arrays/arrays';
+import { memberId } from '@synkti/core/tasks/queue/arrays/member-id';
 import { LEASES, leaseKey, openKey, parseArrayKey, parseLeaseKey } from '@synkti/core/tasks/queue/keys';
 import { reservationFor } from '@synkti/core/tasks/queue/store/reservation';
 import type { Run, TaskSpec } from '@synkti/core/tasks/queue/task';
 import type { CarriedPart } from '../continue/plan-types.ts';
 import { duplicateIdsInGates, putGate, type WrittenGate, withdrawGate } from './after.ts';
-import { changedIds, runsOf } from './taken-ids.ts';
 
 export type PutEnd =
   | { readonly type: 'put' }
@@ -250,3 +251,34 @@ async function withdrawAll(objects: readonly Withdrawal[]) {
   });
   return { back: withdrawnCount, standing: [...standing].sort(), unsure: [...unsure].sort() };
 }
+
+/** Returns each task, and each member of an array. */
+export const runsOf = (tasks: readonly TaskSpec[], arrays?: ReadonlyMap<string, readonly number[]>): Run[] =>
+  tasks.flatMap(({ id, run }) => arrays?.get(id)?.map((index) => ({ id: memberId(id, index), run })) ?? { id, run });
+
+/**
+ * Returns the IDs whose latest run is not the one that the command saw when it made its plan. An upload can lie in between.
+ * @param basis sorted by run. The other IDs of `runs` were free.
+ * @param singles the tasks that are no arrays
+ */
+async function changedIds(
+  reader: QueueReader,
+  runs: readonly Run[],
+  basis: readonly Run[],
+  singles: readonly Run[],
+): Promise<string[]> {
+  const ids = [...new Set([...runs, ...basis].map(({ id }) => id))];
+  const { tasks, leftovers } = await reader.read(ids);
+  const [before, now, planned] = [latestRuns(basis), latestRuns(tasks), latestRuns(runs)];
+  // The canceled lease of a withdrawn task would end a new task with the same run.
+  const isCanceled = (id: string): boolean => (leftovers.get(id) ?? 0) === planned.get(id);
+  const arrayIds = new Set(
+    idsOfArrays(
+      singles.filter(({ id }) => !before.has(id)),
+      tasks,
+    ),
+  );
+  return ids.filter((id) => before.get(id) !== now.get(id) || isCanceled(id) || arrayIds.has(id));
+}
+
+const latestRuns = (runs: readonly Run[]): ReadonlyMap<string, number> => new Map(runs.map(({ id, run }) => [id, run]));

@@ -9,6 +9,8 @@ import { type Transfer, transferWith } from '@synkti/aws/transfer';
 import { type ClusterAccess, openCluster, type Session } from '@synkti/client';
 import type { Advice } from '@synkti/client/terminal';
 import { adviceWithoutApp } from '@synkti/client/up';
+import type { Spec } from '@synkti/core/spec/spec';
+import { clusterSecretIn, clusterSecretsOf, setSecretCommand } from '@synkti/core/tasks/cluster-secrets';
 import type { GatePlan } from '@synkti/core/tasks/gates/plan';
 import { memberId } from '@synkti/core/tasks/queue/arrays/member-id';
 import { producerOf } from '@synkti/core/tasks/queue/fields';
@@ -33,7 +35,6 @@ import { mayHaveMetadata, withLabels } from './labels.ts';
 import { ignoresOnDemand, withoutOnDemand } from './on-demand.ts';
 import { type PutEnd, putTasks } from './put.ts';
 import { nameOfTask, type Submission } from './submission.ts';
-import { refuseUnsetSecrets } from './unset-secrets.ts';
 
 /** Tasks that the cluster accepts. */
 export interface AcceptedSubmission extends Pick<Submission, 'folders' | 'givenIds' | 'arrays'> {
@@ -72,6 +73,8 @@ export interface CheckOptions extends HashOptions, Pick<KeptWaitOptions, 'onWait
   /** This gets the advice of `adviseOnSubmission` once the submission has passed all checks. */
   readonly onAdvice?: ((advice: readonly Advice[]) => void) | undefined;
 }
+
+const SECRETS_TIMEOUT_MS = 5_000;
 
 /**
  * Checks a submission against the cluster and its queue, hashes its data, and plans its gates and continuations. It
@@ -226,4 +229,30 @@ export async function submitTasks(
     carried,
     ...(options.onPut === undefined ? {} : { onPut: options.onPut }),
   });
+}
+
+/**
+ * Refuses tasks whose secrets of the cluster have no value, before a node starts for them. `grantSubmit` does not allow
+ * this check. If it cannot be made, the node reports a missing secret.
+ * @throws UserError
+ */
+async function refuseUnsetSecrets(session: Session, spec: Spec, tasks: readonly TaskSpec[]): Promise<void> {
+  const { cluster } = spec;
+  // `up --secret` gives these to every task.
+  const shared = Object.entries(tasksOf(spec).secrets ?? {}).filter(
+    ([name, arn]) => clusterSecretIn(cluster, arn) === name,
+  );
+  const names = [...clusterSecretsOf(tasks), ...shared.map(([name]) => name)];
+  if (names.length === 0) return;
+  const { stateOf } = await import('@synkti/client');
+  const store = { client: await session.client('secrets'), cluster };
+  const options = { abortSignal: AbortSignal.timeout(SECRETS_TIMEOUT_MS) };
+  for (const name of names) {
+    const state = await stateOf(store, name, options).catch(() => null);
+    if (state === null) return;
+    if (state === 'set') continue;
+    throw new UserError(
+      `Cluster "${cluster}" has no secret ${name}. To set it, run:\n  ${setSecretCommand(cluster, name)}`,
+    );
+  }
 }

@@ -16,10 +16,9 @@ import { ModelS3 } from '@synkti/testing/model-s3';
 import { planRetry } from '../../../src/tasks/repeat/retry.ts';
 import { findOtherWork } from '../../../src/tasks/repeat/same-work.ts';
 import { planTasks } from '../../../src/tasks/submit/after.ts';
-import { type PutEnd, putTasks } from '../../../src/tasks/submit/put.ts';
+import { type PutEnd, putTasks, runsOf } from '../../../src/tasks/submit/put.ts';
 import { submissionOf } from '../../../src/tasks/submit/submission.ts';
 import { checkAndSubmit } from '../../../src/tasks/submit/submit.ts';
-import { runsOf } from '../../../src/tasks/submit/taken-ids.ts';
 
 export interface Conditions {
   readonly startMs?: number;
