@@ -1,12 +1,13 @@
 import type { UpRecord } from '@synkti/client/up';
 import { checkTasks, readSubmission } from '@synkti/jobs/submit';
+import { PREVIOUS } from '@synkti/testing/releases';
 import { expect, it } from 'vitest';
 import { deploy, SMALL, session, useAccount, WITH_T4 } from './up-account.ts';
 
 useAccount();
 
 it('accepts a task that asks for On-Demand nodes, without a note', async () => {
-  await deploy(WITH_T4);
+  await deploy({ ...WITH_T4, release: PREVIOUS.version });
   const given = readSubmission([], ['true'], { onDemand: true, gpus: '1' });
   await checkTasks(session, {}, given, { onAdvice: (advice) => expect(advice).toEqual([]) });
 });
@@ -29,6 +30,6 @@ it.each<[UpRecord, object, RegExp]>([
   [SMALL, { cpus: '64' }, /init tasks --from default$/],
   [WITH_T4, { cpus: '40' }, /init tasks --from default$/],
 ])('advises a command for a task that does not fit (%#)', async (record, flags, advice) => {
-  await deploy(record);
+  await deploy({ ...record, release: PREVIOUS.version });
   await expect(checkTasks(session, {}, readSubmission([], ['true'], { ...flags }))).rejects.toThrow(advice);
 });

@@ -30,7 +30,7 @@ const APPS = [
 
 /** @param folder an empty folder, which must exist as long as the programs run */
 export async function loadRelease(commit: string, folder: string): Promise<Released> {
-  const paths = ['lib', 'examples', 'docs', 'README.md', 'test/lib'];
+  const paths = ['core', 'lib', 'examples', 'docs', 'README.md', 'test/lib'];
   const archive = execFileSync('git', ['archive', commit, ...paths], { cwd: ROOT, maxBuffer: 2 ** 28 });
   execFileSync('tar', ['-x', '-C', folder], { input: archive });
   const used = new Set<string>();

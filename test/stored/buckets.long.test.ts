@@ -17,11 +17,13 @@ const OF_THE_MOMENT = new Set(['nowMs', 'cluster', 'costUsd', 'costWithout', 'ov
 /** A task that was running waits now, because its node is gone, and it has used more since the release was asked. */
 function lasting(answer: object): object {
   const isOpen = 'ended' in answer && answer.ended === false;
-  const keep = (key: string, value: unknown): unknown => {
+  function keep(this: { readonly endedMs?: unknown }, key: string, value: unknown): unknown {
+    // Each renewal of a lease rounds this time again, and the bucket was read after the release had answered.
+    if (isOpen && key === 'setupMs' && this.endedMs == null) return undefined;
     if (OF_THE_MOMENT.has(key) || value === 'running' || (isOpen && key === 'usage')) return undefined;
     // A list is sorted by state.
     return key === 'tasks' && Array.isArray(value) ? value.toSorted((a, b) => a.id.localeCompare(b.id)) : value;
-  };
+  }
   return JSON.parse(JSON.stringify(answer, keep));
 }
 
