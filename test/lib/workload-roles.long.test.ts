@@ -1,4 +1,4 @@
-import { Iam } from '@synkti/emulator';
+import { Iam } from '@synkti/emulator/test/internals';
 import {
   type App,
   aws_ecs as ecs,

@@ -40,6 +40,7 @@ export type { AwsEmulator, EmulatorEvent, EmulatorOptions, InstanceView } from '
 export { type BusEvent, compilePattern } from '../src/events/pattern.ts';
 export { type Policy, parsePolicy } from '../src/iam/document.ts';
 export { evaluate } from '../src/iam/evaluate.ts';
+export { Iam } from '../src/iam/iam.ts';
 export { ec2Permissions } from '../src/iam/permissions/ec2.ts';
 export type { PermissionHost } from '../src/iam/permissions/permission.ts';
 export { IMDS_PORT } from '../src/imds/server.ts';
