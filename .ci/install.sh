@@ -1,7 +1,7 @@
 # Installs the programs that the checks need, into `$temp` unless they come from Debian.
 
 # A new version of another project must not fail a change, so pip and npm install only versions that have passed.
-# Debian's packages get only fixes. CONTRIBUTING.md says how to move these pins.
+# Debian's packages get only fixes. MAINTAINING.md says how to move these pins.
 cp .ci/python-versions.txt "$temp/"
 export PIP_CONSTRAINT=$temp/python-versions.txt
 export npm_config_before=2027-01-09

@@ -9,6 +9,6 @@ const problems = publicationProblems({
   repository: `${process.env.GITHUB_SERVER_URL}/${process.env.GITHUB_REPOSITORY}`,
 });
 if (problems.length > 0) {
-  process.stderr.write(`${problems.join('\n')}\nSee "Before the first publication" in CONTRIBUTING.md.\n`);
+  process.stderr.write(`${problems.join('\n')}\nSee "Before the first publication" in MAINTAINING.md.\n`);
   process.exitCode = 1;
 }

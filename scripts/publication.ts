@@ -1,4 +1,4 @@
-/** Finds what the owner has yet to fill in before the first publication. CONTRIBUTING.md lists the steps. */
+/** Finds what the owner has yet to fill in before the first publication. MAINTAINING.md lists the steps. */
 
 export interface Publication {
   readonly packageJson: string;

@@ -43,7 +43,15 @@ export const packageReadmes = (): string[] =>
 
 /** The documents that users and contributors read. */
 export const documents = (): Source[] =>
-  ['README.md', 'CONTRIBUTING.md', 'SECURITY.md', 'API.md', ...packageReadmes(), ...markdownIn('docs')].map((path) => ({
+  [
+    'README.md',
+    'CONTRIBUTING.md',
+    'MAINTAINING.md',
+    'SECURITY.md',
+    'API.md',
+    ...packageReadmes(),
+    ...markdownIn('docs'),
+  ].map((path) => ({
     path,
     text: readFileSync(join(ROOT, path), 'utf8'),
   }));

@@ -1,5 +1,5 @@
 # Tests Synkti in a real AWS account, which costs about a dollar. A maintainer starts it by hand.
-# CONTRIBUTING.md describes the environment and the role that it needs.
+# MAINTAINING.md describes the environment and the role that it needs.
 name: end-to-end
 on:
   workflow_dispatch:

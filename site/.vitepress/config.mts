@@ -7,7 +7,13 @@ import { sidebarOf } from './sidebar.mjs';
 
 const manual = sidebarOf('docs/README.md');
 const forContributors = sidebarOf('docs/design/README.md');
-const CONTRIBUTORS_PAGES = ['docs/design/**', 'docs/architecture.md', 'docs/figures.md', 'CONTRIBUTING.md'];
+const CONTRIBUTORS_PAGES = [
+  'docs/design/**',
+  'docs/architecture.md',
+  'docs/figures.md',
+  'CONTRIBUTING.md',
+  'MAINTAINING.md',
+];
 
 export default defineConfig({
   title: 'Synkti',

@@ -12,7 +12,7 @@ const LOCALE_VARIABLE =
   /^(LANG|LC_(ALL|ADDRESS|COLLATE|CTYPE|IDENTIFICATION|MEASUREMENT|MESSAGES|MONETARY|NAME|NUMERIC|PAPER|TELEPHONE|TIME))$/;
 
 /**
- * Returns the lines of project.sh that set the locale. node/start.sh defines their function. There are none if `given`
+ * Returns the lines of project.sh that set the locale. node-scripts/run/start.sh defines their function. There are none if `given`
  * has `LANG` or `LC_ALL`.
  *
  * @param given the names of the variables that the task, its cluster, or its packages set. They win over the shell.

@@ -1,4 +1,4 @@
-/** Writes project.sh, which node/start.sh reads just before it starts the program. */
+/** Writes project.sh, which node-scripts/run/start.sh reads just before it starts the program. */
 import { VARIABLE } from '@synkti/core/spec/secrets';
 import { placeholderIn } from '@synkti/core/tasks/queue/arrays/placeholders';
 import { shellWord } from '@synkti/core/text/split-command';

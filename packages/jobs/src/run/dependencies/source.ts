@@ -37,7 +37,7 @@ export interface CondaStep {
   readonly keepsPython?: boolean;
 }
 
-/** What node/install.py does, in this order. packages.ts adds the keys that no file decides. */
+/** What node-scripts/run/install.py does, in this order. packages.ts adds the keys that no file decides. */
 export interface InstallSteps {
   readonly conda?: CondaStep;
   /** The versions of Python that the project allows. */

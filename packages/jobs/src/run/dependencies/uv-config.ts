@@ -14,7 +14,7 @@ import { isSynktiPackage, requirementLines } from './requirements.ts';
 import { foldersUpToRoot, type PackageSource, type ProjectFolder } from './source.ts';
 import { packageName } from './versions.ts';
 
-/** What node/install.py adds to the planned steps. The lists are arguments of `uv pip install`. */
+/** What node-scripts/run/install.py adds to the planned steps. The lists are arguments of `uv pip install`. */
 export interface UvConfig {
   /** The text of each generated pyproject.toml, by the name of its folder inside ours. */
   readonly projects: Record<string, string>;

@@ -68,7 +68,7 @@ const explainVersionMismatch: FailureRule = (failure) =>
     : null;
 
 /**
- * Proposes the options that may fix a failed setup. node/install.py has reported the cause and logged the possible fixes, so
+ * Proposes the options that may fix a failed setup. node-scripts/run/install.py has reported the cause and logged the possible fixes, so
  * this picks the one that fits this machine.
  */
 const explainFailedInstallation: FailureRule = (failure) => {
