@@ -15,7 +15,8 @@ const SUITE = NAME === null ? null : suiteNamed(NAME);
 
 // These timeouts only end tests that hang. In CI, the computing suite gets little CPU time while the others are busy. A test
 // whose nodes and emulator share its process can there need a minute for an upload of 10 MB.
-const LIMIT_MS = SUITE === 'computing' || SUITE === null ? 5_400_000 : SUITE === 'quick' ? 300_000 : 900_000;
+const LIMIT_MS =
+  SUITE === 'computing' || SUITE === 'nightly' || SUITE === null ? 5_400_000 : SUITE === 'quick' ? 300_000 : 900_000;
 const POLL_LIMIT_MS = SUITE === 'quick' ? 120_000 : 600_000;
 
 /** The slowest files start first, so that no worker runs alone at the end. Vitest sorts the others by their size. */
@@ -24,7 +25,6 @@ const SLOWEST = [
   'test/dst/stories.long.test.ts',
   'test/dst/surge.long.test.ts',
   'test/dst/seeds.long.test.ts',
-  'test/dst/releases.long.test.ts',
   'test/edit-loop/sequences.long.test.ts',
   'packages/jobs/test/tasks/lookup.long.test.ts',
 ];

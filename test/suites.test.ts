@@ -1,15 +1,22 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { sources } from './sources.ts';
-import { SUITES, suiteNamed, suiteOf } from './suites.ts';
+import { sourcePaths, sources } from './sources.ts';
+import { NIGHTLY, SUITES, suiteNamed, suiteOf } from './suites.ts';
 
 const quick = sources().filter(({ path }) => path.endsWith('.test.ts') && suiteOf(path) === 'quick');
 
-it('.ci/run runs each suite once', () => {
-  const script = readFileSync(new URL('../.ci/run', import.meta.url), 'utf8');
-  const named = [...script.matchAll(/^ *step .*(?: suite |SYNKTI_TEST_SUITE=)(\w+)/gm)].map(([, name]) => name);
-  expect(named.sort()).toEqual(SUITES.toSorted());
+function suitesIn(script: string): string[] {
+  const text = readFileSync(new URL(`../.ci/${script}`, import.meta.url), 'utf8');
+  return [...text.matchAll(/^ *step (?:.* )?(?:suite |SYNKTI_TEST_SUITE=)(\w+)/gm)].map(([, name = '']) => name);
+}
+
+it('.ci/run runs each suite once, except for the nightly one', () => {
+  expect([...suitesIn('run'), 'nightly'].sort()).toEqual(SUITES.toSorted());
 });
+
+it('.ci/release runs all suites', () => expect(new Set(suitesIn('release'))).toEqual(new Set(SUITES)));
+
+it('has each nightly file', () => expect(sourcePaths()).toEqual(expect.arrayContaining([...NIGHTLY])));
 
 it('refuses an unknown suite', () => expect(() => suiteNamed('slow')).toThrow('Use one of: quick, computing'));
 

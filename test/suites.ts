@@ -2,19 +2,32 @@
  * Each test file belongs to exactly one suite, so that CI runs it once. The suites need the machine in different ways,
  * and `.ci/run` lets the one that computes fill the time in which the others wait.
  */
-export const SUITES = ['quick', 'computing', 'rehearsals', 'processes'] as const;
+export const SUITES = ['quick', 'computing', 'rehearsals', 'processes', 'nightly'] as const;
 export type Suite = (typeof SUITES)[number];
+
+/** Each of these needs about a minute of CPU time or more, and rarely fails. Only `.ci/release` runs them. */
+export const NIGHTLY: readonly string[] = [
+  'agent/test/tasks/checkpoint/real-programs.long.test.ts',
+  'agent/test/transfer/unfriendly-s3.long.test.ts',
+  'packages/jobs/test/run/uv-settings.long.test.ts',
+  'packages/jobs/test/tasks/lookup.long.test.ts',
+  'test/dst/drain-budget.long.test.ts',
+  'test/dst/surge.long.test.ts',
+  'test/lib/monitoring/alarms.long.test.ts',
+  'test/tasks/suspend/moves.long.test.ts',
+];
 
 /** These simulate or synthesize, and pass however little CPU time they get. */
 const COMPUTING = /^core\/|^test\/(bench|dst|formats|lib|released)\//;
 /** These lie among them, but start the emulator or other programs, which have real time limits. */
-const IN_REAL_TIME = /^test\/lib\/(company-apps|doctor-app|lease|monitoring\/alarms|node\/[\w-]+|up|up-advice)\.long/;
+const IN_REAL_TIME = /^test\/lib\/(company-apps|doctor-app|lease|node\/[\w-]+|up|up-advice)\.long/;
 /** These start whole clusters with shortened times, and some of their checks fail on an overloaded machine. */
 const REHEARSALS = /^packages\/rehearsal\/|^test\/integ\/|^test\/temporary\/local\./;
 
 /** @param path the path of a test file from the root of the project */
 export function suiteOf(path: string): Suite {
   if (!path.endsWith('.long.test.ts')) return 'quick';
+  if (NIGHTLY.includes(path)) return 'nightly';
   if (REHEARSALS.test(path)) return 'rehearsals';
   return COMPUTING.test(path) && !IN_REAL_TIME.test(path) ? 'computing' : 'processes';
 }
