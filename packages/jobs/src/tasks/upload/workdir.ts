@@ -54,6 +54,7 @@ export interface ProjectFiles {
   readonly added: readonly ZipEntry[];
 }
 
+/** The archive must stay below the 65,535 entries that aws/zip.ts can write. */
 export const MAX_FILES = 20_000;
 
 /**
