@@ -1,13 +1,15 @@
 /** This version opens the bucket that each release has filled, and finishes its work. record.ts describes the tasks. */
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { promisify } from 'node:util';
-import { hasCloudpickle } from '@synkti/testing/programs';
-import { isLater, RELEASES } from '@synkti/testing/releases';
+import { unzip } from '@synkti/aws/zip';
+import { isPlayed } from '@synkti/testing/campaign';
+import { hasPython } from '@synkti/testing/programs';
+import { isLater, PREVIOUS, RELEASES } from '@synkti/testing/releases';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { openCluster, type StoredCluster } from './cluster.ts';
-import { bytesOf, readRecording, treeOf, valuesIn } from './recording.ts';
+import { bytesOf, type Recording, readRecording, treeOf, valuesIn } from './recording.ts';
 
 /** These objects coordinate nodes, so running a task writes them again. All others hold what users have stored. */
 const COORDINATION = /^(slots\/|events\/|tasks\/(lease\/|blocked\/|index\/|submitted$|logs\/progress\/))/;
@@ -27,7 +29,18 @@ function lasting(answer: object): object {
   return JSON.parse(JSON.stringify(answer, keep));
 }
 
-describe.each(RELEASES)('the bucket of release $version', ({ version }) => {
+/** The fingerprint of a call depends on the version of cloudpickle, so the program needs the one that has made the calls. */
+function unpackCloudpickle({ objects }: Recording, home: string): string {
+  const archives = objects.filter(({ key }) => /^tasks\/workdirs\/.*\.zip$/.test(key));
+  const files = archives.flatMap((one) => unzip(bytesOf(one))).filter(({ path }) => path.includes('/cloudpickle/'));
+  mkdirSync(join(home, 'lib/cloudpickle'), { recursive: true });
+  for (const { path, bytes } of files) writeFileSync(join(home, 'lib/cloudpickle', basename(path)), bytes);
+  return join(home, 'lib');
+}
+
+const PLAYED = RELEASES.filter((release, index) => release === PREVIOUS || isPlayed(index, RELEASES.length));
+
+describe.each(PLAYED)('the bucket of release $version', ({ version }) => {
   const recording = readRecording(version);
   const { answers, downloads, halfDone, failed, plainResult, executor } = recording;
   const has = (id: string): boolean => `tasks show ${id}` in answers;
@@ -140,10 +153,11 @@ describe.each(RELEASES)('the bucket of release $version', ({ version }) => {
     });
   }
 
-  const options = { tags: ['cloudpickle'], skip: executor !== null && !hasCloudpickle(executor.python) };
+  const options = { tags: ['stored-python'], skip: executor !== null && !hasPython(executor.python) };
   if (executor !== null) {
     it("has an Executor's work, which keeps its results and finishes its last call", options, async () => {
-      const env = { ...cluster.environment, PYTHONPATH: join(import.meta.dirname, '../../python') };
+      const path = [join(import.meta.dirname, '../../python'), unpackCloudpickle(recording, cluster.home)];
+      const env = { ...cluster.environment, PYTHONPATH: path.join(':') };
       const program = [`python${executor.python}`, ['-B', 'calls.py']] as const;
       const { stdout } = await promisify(execFile)(...program, { cwd: cluster.folder, env });
       const [outcomes = '', last] = stdout.split('\n');

@@ -33,8 +33,8 @@ export const PROGRAM_TAGS = [
   },
   { name: 'python', description: 'python3 is not on PATH. Install it.' },
   {
-    name: 'cloudpickle',
-    description: 'The stored calls of an Executor need the Python that made them (3.11), with the package cloudpickle.',
+    name: 'stored-python',
+    description: 'The stored calls of an Executor need the Python that made them (3.11).',
   },
   { name: 'vllm', description: 'vLLM is missing. To install and test it, run: .ci/release vllm' },
   { name: 'xfs', description: 'Mounting XFS needs root, a loop device, and mkfs.xfs (Debian: xfsprogs).' },
@@ -59,8 +59,7 @@ export const COMPARED_PROGRAMS = process.env.SYNKTI_TEST_PROGRAMS ?? null;
 export const VLLM_PYTHON = process.env.SYNKTI_TEST_VLLM ?? null;
 export const DUMB_INIT = findProgram('dumb-init');
 export const PYTHON = findProgram('python3');
-export const hasCloudpickle = (python: string): boolean =>
-  spawnSync(`python${python}`, ['-c', 'import cloudpickle']).status === 0;
+export const hasPython = (version: string): boolean => spawnSync(`python${version}`, ['--version']).status === 0;
 export const MKFS_XFS = process.getuid?.() === 0 ? findProgram('mkfs.xfs') : null;
 /** A program without shared libraries, from which tests build their images. Null if it or a Docker engine is missing. */
 export const BUSYBOX =
