@@ -5,15 +5,26 @@
 export const SUITES = ['quick', 'computing', 'rehearsals', 'processes', 'nightly'] as const;
 export type Suite = (typeof SUITES)[number];
 
-/** Each of these needs about a minute of CPU time or more, and rarely fails. Only `.ci/release` runs them. */
+/** These are the slowest files, each with half a minute of CPU time or more. Only `.ci/release` runs them. */
 export const NIGHTLY: readonly string[] = [
+  'agent/test/relay/cuts.long.test.ts',
+  'agent/test/tasks/checkpoint/chunks.long.test.ts',
+  'agent/test/tasks/checkpoint/random-files.long.test.ts',
   'agent/test/tasks/checkpoint/real-programs.long.test.ts',
   'agent/test/transfer/unfriendly-s3.long.test.ts',
+  'packages/cli/test/verify/verify.long.test.ts',
   'packages/jobs/test/run/uv-settings.long.test.ts',
   'packages/jobs/test/tasks/lookup.long.test.ts',
   'test/dst/drain-budget.long.test.ts',
   'test/dst/surge.long.test.ts',
+  'test/edit-loop/arrays.long.test.ts',
+  'test/edit-loop/newer-work.long.test.ts',
+  'test/edit-loop/projects.long.test.ts',
+  'test/edit-loop/sequences.long.test.ts',
+  'test/edit-loop/single.long.test.ts',
+  'test/examples/batch-inference.long.test.ts',
   'test/lib/monitoring/alarms.long.test.ts',
+  'test/tasks/suspend/hazards.long.test.ts',
   'test/tasks/suspend/moves.long.test.ts',
 ];
 

@@ -83,6 +83,8 @@ RELEASES = ["0.7.0", "0.8.0", "0.9.0", "0.10.0", "0.11.0"]
 @pytest.fixture(scope="session", params=RELEASES)
 def release(request):
     """The folder with the built package of an earlier release. Its code comes from the history of Git."""
+    if "SYNKTI_TEST_QUARTER" in OUTER_ENVIRONMENT and request.param != RELEASES[-1]:
+        pytest.skip("Building a release takes long, so .ci/run leaves the older ones to .ci/release.")
     command = ["node", "test/released/build.ts", request.param]
     built = subprocess.run(
         command, cwd=Path(__file__).parents[2], env=OUTER_ENVIRONMENT, text=True, capture_output=True
