@@ -3,9 +3,8 @@
  * loaded only when a program creates a temporary cluster.
  */
 import type { TemporaryClusterOptions } from './lib/temporary/options.ts';
-import type { AwsOptions } from './lib/temporary/options-aws.ts';
+import type { AwsOptions, TaskQueryOptions } from './lib/temporary/options-aws.ts';
 import type { SubmitOptions } from './lib/temporary/submit.ts';
-import type { TaskQueryOptions } from './lib/temporary/tasks.ts';
 import type {
   TaskCancellation,
   TaskLog,
@@ -20,9 +19,8 @@ import type { WaitOptions } from './lib/temporary/wait.ts';
 export * from './lib/index.ts';
 export { TemporaryClusterError, type TemporaryClusterErrorCode } from './lib/temporary/error.ts';
 export type { OnSignal, TemporaryClusterOptions } from './lib/temporary/options.ts';
-export type { AwsOptions } from './lib/temporary/options-aws.ts';
+export type { AwsOptions, TaskQueryOptions } from './lib/temporary/options-aws.ts';
 export type { SubmitOptions } from './lib/temporary/submit.ts';
-export type { TaskQueryOptions } from './lib/temporary/tasks.ts';
 export type {
   Owner,
   TaskCancellation,

@@ -10,6 +10,13 @@ export interface AwsOptions {
   readonly profile?: string;
 }
 
+export interface TaskQueryOptions extends AwsOptions {
+  /** Default: SYNKTI_CLUSTER, or the only cluster of the Region. */
+  readonly cluster?: string;
+  /** Leaves out the IDs for which the cluster has no task. By default, such an ID is an error. */
+  readonly ignoreUnknown?: boolean;
+}
+
 /** @throws TemporaryClusterError OPTION */
 export function checkAws({ region, endpoint, profile }: AwsOptions): void {
   if (region !== undefined && !/^[a-z]{2,4}(-[a-z]{2,12}){1,3}-\d{1,2}$/.test(region)) {

@@ -11,16 +11,9 @@ import { withoutNoteInLog } from '@synkti/core/stored/tasks/records';
 import { cancelNamed, findTasks, type TaskQueue } from '@synkti/jobs';
 import { readLog, readNotes, withResults } from '@synkti/jobs/reports';
 import { TemporaryClusterError } from './error.ts';
-import { type AwsOptions, checkAws } from './options-aws.ts';
+import { checkAws, type TaskQueryOptions } from './options-aws.ts';
 import type { TaskCancellation, TaskLog, TaskStatus } from './types.ts';
 import { withSession } from './with-session.ts';
-
-export interface TaskQueryOptions extends AwsOptions {
-  /** Default: SYNKTI_CLUSTER, or the only cluster of the Region. */
-  readonly cluster?: string;
-  /** Leaves out the IDs for which the cluster has no task. By default, such an ID is an error. */
-  readonly ignoreUnknown?: boolean;
-}
 
 /** @throws TemporaryClusterError */
 export const describeTasks = (ids: readonly string[], options: TaskQueryOptions = {}): Promise<TaskStatus[]> =>
