@@ -39,11 +39,14 @@ const waiter = new lambda.Function(stack, 'Waiter', { code, handler: 'index.hand
 cluster.node.addDependency(new CustomResource(stack, 'Gate', { serviceToken: waiter.functionArn }));
 `;
 
+/** With a bake time, the wait has all of its stages already, so a longer timeout could add none. */
+const NO_BAKE = 'deployment: { bakeTime: Duration.minutes(0) }';
+
 /**
  * The longer timeout adds custom resources, which the rollback has to delete. The second parameter has the name of the
  * first, so the deployment fails after everything else has been updated and a new node serves.
  */
-const FAILING_APP = `${appWith('failover: { bootTimeout: Duration.minutes(30) }, deployment: { bakeTime: Duration.minutes(0) }')}
+const FAILING_APP = `${appWith(`failover: { bootTimeout: Duration.minutes(30) }, ${NO_BAKE}`)}
 const parameter = (id) => new ssm.StringParameter(stack, id, { parameterName: '/shop/color', stringValue: id });
 parameter('Second').node.addDependency(parameter('First'), cluster);
 `;
@@ -90,7 +93,12 @@ await journey(async (user) => {
   linkPackage(join(user.folder, 'old'), RELEASE);
   // test/lib validates the templates, which takes longer than their synthesis.
   user.environment.CDK_VALIDATION = 'false';
-  const apps = { 'old/app': appWith(''), app: waitingApp(join(user.folder, 'starts')), failing: FAILING_APP };
+  const apps = {
+    'old/app': appWith(''),
+    'old/unbaked': appWith(NO_BAKE),
+    app: waitingApp(join(user.folder, 'starts')),
+    failing: FAILING_APP,
+  };
   for (const [name, app] of Object.entries(apps)) {
     user.write(`${name}.mjs`, app);
     user.shell(`CDK_OUTDIR=${name}.out node ${name}.mjs`);
@@ -105,8 +113,8 @@ await journey(async (user) => {
   });
 });
 
-function rehearse(user: User, flags: string, shown: readonly RegExp[]): void {
-  const output = user.shell(`synkti rehearse --upgrade-from old/app.out --wait 2m --verbose ${flags}`, REHEARSED);
+function rehearse(user: User, old: string, flags: string, shown: readonly RegExp[]): void {
+  const output = user.shell(`synkti rehearse --upgrade-from old/${old}.out --wait 2m --verbose ${flags}`, REHEARSED);
   const text = output.replace(/\s+/g, ' ');
   for (const one of [...ALWAYS, ...shown]) check(one.test(text), one.source.replace('PASS ', ''), output);
 }
@@ -116,7 +124,7 @@ function upgradeAndRollBack(user: User): void {
   user.write('project/steps.sh', readFileSync(join(ROOT, 'test/stored/project/steps.sh')));
   user.write('project/moves.sh', movingTask(join(user.folder, 'starts')));
   user.write('job.sh', JOB);
-  rehearse(user, "--app app.out --roll-back --run 'bash job.sh' --run-limit 15m", [
+  rehearse(user, 'app', "--app app.out --roll-back --run 'bash job.sh' --run-limit 15m", [
     /The current app replaces all nodes of the former one while N-1 nodes serve complete after/,
     /The former app replaces all nodes again:? complete after/,
   ]);
@@ -133,7 +141,7 @@ function upgradeAndRollBack(user: User): void {
 }
 
 function failHalfway(user: User): void {
-  rehearse(user, '--app failing.out --keep-logs logs', [
+  rehearse(user, 'unbaked', '--app failing.out --keep-logs logs', [
     /Second\w+ \(AWS::SSM::Parameter\) failed/,
     /rolled back, (\d) of \1 slots on the former version/,
     /PASS No other slot loses its node/,
