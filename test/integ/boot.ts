@@ -134,7 +134,7 @@ function runProject(user: User, { synkti }: Submitter): void {
     const files = {
       'probe/__init__.py': `print("probe ${version}")`,
       'huggingface_hub/__init__.py': '',
-      'huggingface_hub/file_download.py': readFileSync(`${ROOT}/test/agent/tasks/execution/_hub.py`, 'utf8'),
+      'huggingface_hub/file_download.py': readFileSync(`${ROOT}/agent/test/tasks/execution/_hub.py`, 'utf8'),
       [`${info}/METADATA`]: `Metadata-Version: 2.1\nName: probe\nVersion: ${version}\n`,
       [`${info}/WHEEL`]: 'Wheel-Version: 1.0\nRoot-Is-Purelib: true\nTag: py3-none-any\n',
       [`${info}/RECORD`]: '',
