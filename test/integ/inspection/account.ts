@@ -18,7 +18,7 @@ export function synthesize(user: User, name: string) {
   user.write(
     `${name}/app.mts`,
     `import { App, Stack, aws_ec2 as ec2, aws_iam as iam } from 'aws-cdk-lib';
-    import { SynktiCluster, Workload } from '${ROOT}/lib/index.js';
+    import { SynktiCluster, Workload } from '${ROOT}/lib/index.ts';
     const stack = new Stack(new App(), 'Lab', { env: { account: '123456789012', region: 'us-east-1' } });
     const cluster = new SynktiCluster(stack, 'Cluster', {
       vpc: ec2.Vpc.fromVpcAttributes(stack, 'Vpc', ${JSON.stringify(NETWORK)}),
