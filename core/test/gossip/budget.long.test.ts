@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { GOSSIP_PRESETS } from '../../gossip/config.ts';
+import { exchangeIntervalMs, GOSSIP_PRESETS } from '../../gossip/config.ts';
 import { World } from './world.ts';
 
 const seeds = (count: number): number[] => Array.from({ length: count }, (_, i) => i + 1);
@@ -8,7 +8,9 @@ describe('gossip traffic and detection times', () => {
   it('sends at most 2 kB/s per node among 100 idle nodes', () => {
     const world = new World({ seed: 1 });
     world.addMany(100);
-    expect(world.runUntil(() => world.agreed(), 60_000, 100)).not.toBeNull();
+    // Most seeds need 30 s. In about one of six, a node misses a join, and learns of it in its next full exchange.
+    const joinMs = 30_000 + exchangeIntervalMs(GOSSIP_PRESETS.lan, 100);
+    expect(world.runUntil(() => world.agreed(), joinMs, 100)).not.toBeNull();
     world.run(world.nowMs + 30_000);
     for (const node of world.nodes.values()) node.sentBytes = 0;
     const spanS = 180;
