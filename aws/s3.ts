@@ -9,7 +9,7 @@ import {
   PutObjectCommand,
   S3Client,
 } from '@aws-sdk/client-s3';
-import type { CloudCalls, StoredText } from '@synkti/core/cloud/calls';
+import { type CloudCalls, type StoredText, TURN_KEY } from '@synkti/core/cloud/calls';
 import { FORMAT } from '@synkti/core/formats';
 import { RELEASE_KEY } from '@synkti/core/release/record';
 import { INSTANCE_SIZE, REFUSAL_CAUSE, SIZE_KEY } from '@synkti/core/scaling/size';
@@ -74,6 +74,10 @@ export function s3Calls(client: () => S3Client) {
     writeSize: ({ bucket, body, etag }, options) => putText(client(), bucket, SIZE_KEY, body, etag, options),
 
     readRelease: ({ bucket }, options) => readText(client(), bucket, RELEASE_KEY, MAX_RELEASE_BYTES, options),
+
+    readTurn: ({ bucket }, options) => readText(client(), bucket, TURN_KEY, MAX_SLOT_RECORD_BYTES, options),
+
+    writeTurn: ({ bucket, body, etag }, options) => putText(client(), bucket, TURN_KEY, body, etag, options),
 
     async putObject({ bucket, key, body }, options) {
       await putText(client(), bucket, key, body, undefined, options);

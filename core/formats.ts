@@ -24,6 +24,10 @@ export const FORMAT = {
   sizeRecord: 1,
   /** S3 `slots/release.json`: release/record.ts. */
   releaseRecord: 1,
+  /** S3 `slots/turn.json`: launches/turn.ts. */
+  turnRecord: 1,
+  /** S3 `slots/stand-in.json`: fallback/stand-in.ts. */
+  standInNote: 1,
   /** S3 `events/deployment`: fallback/deployment-watch.ts. */
   deploymentState: 1,
   /** S3 `slots/dashboard.json` and `slots/utilization.json`: utilization.ts. */

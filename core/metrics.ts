@@ -17,8 +17,10 @@ const DURATION = { unit: 'Milliseconds', statistic: 'Maximum' } as const;
 const OF_NODES = { unit: 'Percent', statistic: 'Maximum' } as const;
 
 export const METRICS = {
-  /** Invocations in which a function had to act. Planned launches do not count. */
+  /** Invocations in which a function had to act. A start from zero does not count. */
   FallbackActions: EVENTS,
+  /** Voluntary replacements, such as a return to Spot, that the reconciler started because no agent had. */
+  StandIns: EVENTS,
   /** Invocations in which a function had nothing to do. */
   FallbackNotNeeded: EVENTS,
   /** Nodes that a function launched. */

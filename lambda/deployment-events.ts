@@ -2,7 +2,7 @@
 import { endingAt, runScript } from '@synkti/aws/fallback/run';
 import { readCluster } from '@synkti/core/fallback/cluster-snapshot';
 import { type WatchResult, watchDeployment } from '@synkti/core/fallback/deployment-watch';
-import { readReleaseRecord } from '@synkti/core/fallback/versions';
+import { readReleaseRecord } from '@synkti/core/launches/versions';
 import type { StackReport } from '@synkti/core/release/deployment-events';
 import { after } from '@synkti/core/time';
 import { SECOND_MS } from '@synkti/core/units';

@@ -11,6 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { deploymentCalls } from '@synkti/aws/fallback/deployment-calls';
 import { runScript } from '@synkti/aws/fallback/run';
 import { fetchFrom } from '@synkti/aws/signed-call';
+import { type RetryOptions, withRetries } from '@synkti/core/cloud/retry';
 import { call } from '@synkti/core/cloud/script';
 import { readClusterWithRetries } from '@synkti/core/fallback/cluster-snapshot';
 import {
@@ -22,7 +23,6 @@ import {
 } from '@synkti/core/fallback/deployment';
 import { keepLargerSize } from '@synkti/core/fallback/kept-size';
 import { assess } from '@synkti/core/fallback/outcome';
-import { type RetryOptions, withRetries } from '@synkti/core/fallback/retry';
 import {
   type BucketContents,
   emptyBucketResponse,

@@ -4,9 +4,9 @@
  * the next one continues. Once a stage has a result, the remaining stages just pass it on.
  */
 import { runScript } from '@synkti/aws/fallback/run';
+import { withRetries } from '@synkti/core/cloud/retry';
 import { call } from '@synkti/core/cloud/script';
 import { awaitProof, isDeploying, ROLLED_BACK, UNTRIED } from '@synkti/core/fallback/proof-wait';
-import { withRetries } from '@synkti/core/fallback/retry';
 import { NOT_BAKED, unreadableAlarmsText } from '@synkti/core/fallback/rollout-wait';
 import {
   failedProofResponse,

@@ -167,18 +167,15 @@ async function deleteStackIfExpired(parts: HandlerParts, lease: Lease): Promise<
 function reportRun(
   telemetry: Telemetry,
   { spec, nodes }: ClusterSnapshot,
-  { actions, returnBlocked, counts, results }: ReconciliationResult,
+  { actions, standsInFor, returnBlocked, counts, results }: ReconciliationResult,
   spotUsdPerHour: number | null,
   isStartFromZero: boolean,
 ): void {
   const terminated = actions.flatMap((action) =>
     action.type === 'end' ? [{ instanceId: action.instanceId, why: action.reason }] : [],
   );
-  // A start from zero and the other kinds of launches are always the reconciler's job, so it steps in for no agent.
-  const hasSteppedIn = actions.some(
-    (action) =>
-      action.type !== 'fill' || (!isStartFromZero && (action.kind === 'required' || action.kind === 'best-effort')),
-  );
+  // A start from zero is always the reconciler's job, so it steps in for no agent.
+  const hasSteppedIn = actions.some((action) => action.type !== 'fill' || !isStartFromZero);
   const { scaling } = spec;
   const { answers } = counts;
   telemetry.count({
@@ -205,7 +202,9 @@ function reportRun(
     SpotCostPerHour: spotUsdPerHour,
     [hasSteppedIn ? 'FallbackActions' : 'FallbackNotNeeded']: 1,
     NodesTerminated: terminated.length || null,
+    StandIns: standsInFor === null ? null : 1,
   });
+  if (standsInFor !== null) telemetry.log('warn', 'stood-in', standsInFor);
   countActionResults(telemetry, assess(results));
   telemetry.log(actions.length > 0 ? 'warn' : 'info', 'reconciled', {
     ...counts,

@@ -186,7 +186,7 @@ export interface CapacityOptions {
   readonly maxZoneSpotPercent?: number;
 
   /**
-   * Replace nodes that are older than this, such as `Duration.days(14)`. The reconciler replaces one node in each
+   * Replace nodes that are older than this, such as `Duration.days(14)`. Synkti replaces one node in each
    * `failover.reconcileInterval`, and the old node serves until the new one does. New nodes have the AMI of the last
    * deployment, so deploy regularly to get patches.
    *

@@ -20,7 +20,7 @@ import type { ISynktiCluster, SynktiClusterProps } from './cluster-props.ts';
 import { readSecretsPermission } from './cluster-secrets.ts';
 import { Deployment } from './deployment.ts';
 import { clusterRule } from './events.ts';
-import { reconcileInterval, withStartTimeouts } from './failover.ts';
+import { type FailoverOptions, reconcileInterval, withStartTimeouts } from './failover.ts';
 import { Fallback } from './fallback/fallback.ts';
 import type { ProofWait } from './fallback/proof.ts';
 import { bucketContents, type ChosenTypes, chosenTypes, slotsResource } from './fallback/slots.ts';
@@ -219,6 +219,10 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     return policy;
   }
 
+  get #failover(): FailoverOptions {
+    return { ...failoverDefaults(this._props.scaling, this.#nodes.capacity), ...this._props.failover };
+  }
+
   #createFallback(): Fallback {
     const props = this._props;
     const { capacity } = this.#nodes;
@@ -227,7 +231,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
       retention: props.logRetention ?? LOG_RETENTION,
       emptiesBucket: bucketRemovalPolicy(props) === RemovalPolicy.DESTROY,
       findsTypes: capacity.requirements !== undefined,
-      reconcileInterval: reconcileInterval({ ...failoverDefaults(props.scaling, capacity), ...props.failover }),
+      reconcileInterval: reconcileInterval(this.#failover),
       lease: props.lease,
       startsWithTasks: props.scaling !== undefined && capacity.min === 0 ? this.#bucket : undefined,
     });
@@ -447,7 +451,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
       templateDigest: templateDigest(this.launchTemplate, this.securityGroup),
       subnets: this.#nodeSubnets,
       workloads: this.#variables.workloads.map((written) => this._engines.withFlag(written)),
-      failover: withStartTimeouts(this._props.failover ?? {}, this._workloads),
+      failover: withStartTimeouts(this.#failover, this._workloads),
       deployment: this._deployment.written,
       trialTime: this._deployment.options.trialTime,
       requestMs: requestMs(this.#registered),

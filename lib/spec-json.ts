@@ -17,7 +17,7 @@ import {
   Token,
 } from 'aws-cdk-lib';
 import type { Capacity } from './capacity.ts';
-import type { FailoverOptions } from './failover.ts';
+import { type FailoverOptions, reconcileInterval } from './failover.ts';
 import { type Machine, rootVolumeSpec } from './machine.ts';
 import { GOSSIP_PORT } from './names.ts';
 import type { WrittenScaling } from './scaling.ts';
@@ -62,6 +62,7 @@ export function specJson(stack: Stack, spec: WrittenSpec): string {
     keepServingMs: failover.keepServing?.toMilliseconds(),
     requestMs: spec.requestMs,
     bootTimeoutMs: failover.bootTimeout?.toMilliseconds(),
+    reconcileMs: failover.reconcileInterval && reconcileInterval(failover).toMilliseconds(),
     repair: failover.repair,
     trialMs: spec.trialTime?.toMilliseconds(),
   };

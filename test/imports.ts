@@ -70,7 +70,7 @@ const AGENT_LAYERS = [
 /** The same for core/, the client, and the jobs. Here a layer includes its subfolders. */
 const CORE_LAYERS = [
   ...['text', '.', 'hardware', 'spec', 'sizes', 'engine', 'relay', 'deadline', 'stop', 'placement', 'safety', 'cloud'],
-  ...['interruption', 'drain', 'gossip', 'slots', 'release', 'scaling', 'tasks', 'node', 'fallback'],
+  ...['interruption', 'drain', 'gossip', 'slots', 'release', 'scaling', 'launches', 'tasks', 'node', 'fallback'],
 ].map((folder) => posix.join('core', folder));
 
 const CLIENT_LAYERS = [

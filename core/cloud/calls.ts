@@ -32,6 +32,9 @@ export interface CloudCalls {
   /** A conditional write. If `etag` is null, it succeeds only if there is no size record. */
   writeSize(call: { bucket: string; body: string; etag: string | null }): { readonly etag: string };
   readRelease(call: { bucket: string }): StoredText | null;
+  readTurn(call: { bucket: string }): StoredText | null;
+  /** A conditional write. If `etag` is null, it succeeds only if there is no turn record. */
+  writeTurn(call: { bucket: string; body: string; etag: string | null }): { readonly etag: string };
   putObject(call: { bucket: string; key: string; body: string }): null;
   /** Returns the spec as unparsed text. The `version` in it is at least the SSM parameter's version. */
   readSpec(call: { parameter: string }): string;
@@ -58,6 +61,9 @@ export interface NodeCalls extends CloudCalls {
 
 /** The key of the object that `readLock` and `writeLock` access. */
 export const lockKey = (workload: string): string => `slots/locks/${workload}.json`;
+
+/** The key of the object that `readTurn` and `writeTurn` access: see launches/turn.ts. */
+export const TURN_KEY = 'slots/turn.json';
 
 interface Target {
   targetGroupArn: string;

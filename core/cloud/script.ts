@@ -1,20 +1,21 @@
 /**
  * A script is a short job, written as a generator: a fallback function, or a change of the task queue. It yields calls
  * and is resumed with their outcomes, so it does no I/O itself. It may stop after any call. The hosts are
- * aws/fallback/run.ts for the fallback functions, and the two files run-script.ts for calls to the task queue.
+ * aws/fallback/run.ts for the fallback functions, node/script.ts for nodes, and the two files run-script.ts for calls to the
+ * task queue.
  *
  * Why generators here, when nodes use steps (core/node/step.ts)? An agent runs for days and handles many activities at
  * once. Any event, such as an interruption notice, can overtake a call in flight, so the agent needs explicit state
  * that every step can inspect and change. A script has one short job, and nothing interrupts it: it reads, decides,
  * acts, and returns. As steps, that sequence would need a state machine that only remembers which line comes next. A
  * generator reads from top to bottom and is just as deterministic. Where both need the same protocol, it is written as
- * steps, and a script drives it: see fallback/fill.ts.
+ * steps, and a script drives it: see launches/fill.ts.
  */
 
 import { invariant } from '../invariant.ts';
 import { failure } from '../result.ts';
 import { after, type Context, type MonoMs } from '../time.ts';
-import type { CallOf, CloudResult } from './calls.ts';
+import type { CallOf, CloudCall, CloudResult } from './calls.ts';
 import type { AnyCall, AnyOutcome, FallbackCalls } from './fallback-calls.ts';
 import type { StoreCalls } from './store-calls.ts';
 
@@ -26,6 +27,9 @@ export type ClockCall = { readonly op: 'wait'; readonly untilMs: MonoMs } | { re
  * returns a `T`. One script runs another with `yield*`.
  */
 export type Script<T, C = AnyCall | ClockCall> = Generator<readonly C[], T, readonly AnyOutcome[]>;
+
+/** A script that a node can run too. */
+export type CloudScript<T> = Script<T, CloudCall | ClockCall>;
 
 type Calls = FallbackCalls & StoreCalls;
 type Outcome<C extends CallOf<Calls>> = CloudResult<ReturnType<Calls[C['op']]>>;
@@ -103,14 +107,14 @@ export function* together<T, C>(scripts: readonly Script<T, C>[]): Script<T[], C
 }
 
 /** Returns the current time, along with the host's source of randomness. */
-export function* now(): Script<Context> {
+export function* now(): Script<Context, ClockCall> {
   return ((yield [{ op: 'now' }])[0] as { readonly value: Context }).value;
 }
 
-export function* waitUntil(untilMs: MonoMs): Script<void> {
+export function* waitUntil(untilMs: MonoMs): Script<void, ClockCall> {
   yield [{ op: 'wait', untilMs }];
 }
 
-export function* pause(durationMs: number): Script<void> {
+export function* pause(durationMs: number): Script<void, ClockCall> {
   yield* waitUntil(after((yield* now()).nowMs, durationMs));
 }

@@ -5,8 +5,7 @@
 
 import type { NodeView } from '../cloud/calls.ts';
 import type { Orphan } from '../cloud/fallback-calls.ts';
-import type { SlotLaunch } from '../cloud/slot-generation.ts';
-import type { ReplacementReason } from '../slots/replacement-reasons.ts';
+import type { FillAction } from '../launches/fill.ts';
 import type { Spec } from '../spec/spec.ts';
 import type { WallMs } from '../time.ts';
 
@@ -24,30 +23,7 @@ export type FallbackAction =
       readonly interrupted: ReadonlySet<string>;
       readonly hold?: Hold;
     }
-  /** Launches a node for a slot generation. */
-  | {
-      readonly type: 'fill';
-      readonly slotLaunch: SlotLaunch;
-      /**
-       * - `required`: retry until a node is launched or time runs out
-       * - `best-effort`: try once
-       * - `return`: try once, and only with spot capacity
-       * - `move`: try once, only in the zones with fewer nodes, and without a fallback to on-demand capacity
-       * - `renew`: like `best-effort`, for a node that has reached its maximum age
-       * - `spread`: try Spot and On-Demand once each, and never exceed a zone's share of Spot nodes
-       */
-      readonly kind: 'required' | 'best-effort' | 'return' | 'move' | 'renew' | 'spread';
-      /** If set, the node gets the newest version, even though that version has not proved itself yet. */
-      readonly isTrial?: true;
-      /** If set, the node replaces one that EC2 is reclaiming, so it does not wait for the limit on launches. */
-      readonly isForNotice?: true;
-      /** Why the slot's node is replaced while it still runs. The launch record stores it. */
-      readonly reason?: ReplacementReason;
-      /** The slots of a batch, including this one. The others launch only if the first gets a node. */
-      readonly batch?: readonly number[];
-      /** The launches that follow if EC2 refuses this one. */
-      readonly otherwise?: readonly ActionOfType<'fill'>[];
-    }
+  | FillAction
   /** Asks the node's agent to drain, through SSM. */
   | { readonly type: 'drain'; readonly instanceId: string }
   /** Terminates the instance. */

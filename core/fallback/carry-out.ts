@@ -12,14 +12,13 @@
 import type { CallOf, CloudCalls, CloudError, NodeView } from '../cloud/calls.ts';
 import type { AnyCall, AnyOutcome, FallbackCalls } from '../cloud/fallback-calls.ts';
 import { call, callAll, now, pause, type Script } from '../cloud/script.ts';
+import { type FillOptions, type FillResult, fillInBatches } from '../launches/fill.ts';
 import { findNodes, hasServed } from '../slots/nodes.ts';
-import { refusalOf } from '../slots/refusal.ts';
 import type { Spec } from '../spec/spec.ts';
 import type { MonoMs } from '../time.ts';
 import { MINUTE_MS, SECOND_MS } from '../units.ts';
 import type { ActionOfType, FallbackAction } from './action.ts';
 import { targetGroups } from './cluster-snapshot.ts';
-import { type FillAction, type FillOptions, type FillResult, fillSlots } from './fill.ts';
 import { canShiftTraffic, releaseDueMs } from './hold.ts';
 
 export interface ActionOptions extends FillOptions {
@@ -95,25 +94,6 @@ const shuttingDown = (node: NodeView): NodeView => ({
   state: 'shutting-down',
   endReason: node.endReason ?? 'Client.UserInitiatedShutdown',
 });
-
-/**
- * A batch starts with one launch. During a shortage, each launch sends EC2 several requests, and those of a whole batch
- * could use up the account's request rate when lost nodes need it.
- */
-function* fillInBatches(fills: readonly FillAction[], spec: Spec, options: FillOptions): Script<readonly FillResult[]> {
-  const followers = fills.filter(({ batch, slotLaunch }) => batch !== undefined && batch[0] !== slotLaunch.slot);
-  const leaders = fills.filter((fill) => !followers.includes(fill));
-  const filled = yield* fillSlots(leaders, spec, options);
-  const hasNode = (slot?: number): boolean =>
-    filled.some(({ slotLaunch, instanceId }) => slotLaunch.slot === slot && instanceId !== null);
-  const allowed = followers.filter(({ batch }) => hasNode(batch?.[0]));
-  // After a lost response, the launch may have a node all the same.
-  const isRefused = ({ error, slotLaunch }: FillResult): boolean =>
-    error !== null && refusalOf(error, slotLaunch) !== null;
-  const next = filled.flatMap((result, index) => (isRefused(result) ? (leaders[index]?.otherwise ?? []) : []));
-  const rest = yield* fillSlots(allowed, spec, options);
-  return [...filled, ...rest, ...(next.length === 0 ? [] : yield* fillInBatches(next, spec, options))];
-}
 
 /** These calls remove something, so they have reached their goal if it does not exist. */
 const REMOVALS: ReadonlySet<AnyCall['op']> = new Set(['deregisterTarget', 'deleteOrphan']);

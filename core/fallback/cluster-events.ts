@@ -12,6 +12,7 @@ import type { ClusterEvent, SpotPrice } from '../cloud/fallback-calls.ts';
 import { repairText } from '../cloud/repair-tag.ts';
 import { STOPPED_UPDATE } from '../cloud/tags.ts';
 import { CAUSES, type DrainCause } from '../interruption/causes.ts';
+import type { FillResult } from '../launches/fill.ts';
 import { bySlot, isLiveNode, launchLoop, partitionedNodes } from '../slots/nodes.ts';
 import { REPLACEMENT_REASONS, type ReplacementReason } from '../slots/replacement-reasons.ts';
 import { type Spec, slotsOf } from '../spec/spec.ts';
@@ -23,7 +24,6 @@ import { timeText } from '../text/format.ts';
 import type { WallMs } from '../time.ts';
 import { type FailedCall, isRefusedTermination } from './carry-out.ts';
 import type { RefusedRollback } from './delayed-rollback.ts';
-import type { FillResult } from './fill.ts';
 import type { TerminationMetrics } from './termination-metrics.ts';
 
 export const EVENTS = [

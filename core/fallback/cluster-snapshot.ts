@@ -4,15 +4,16 @@
  */
 import type { CloudError, CloudResult, NodeView } from '../cloud/calls.ts';
 import type { RegisteredTarget } from '../cloud/fallback-calls.ts';
+import { type RetryOptions, withRetries } from '../cloud/retry.ts';
 import { call, callAll, type Script } from '../cloud/script.ts';
 import { type Failure, failure, success } from '../result.ts';
-import { parseSize, type SizeRecord, sizedSpec } from '../scaling/size.ts';
+import { type SizeRecord, sizedSpec } from '../scaling/size.ts';
+import { readSize } from '../scaling/stored-size.ts';
 import { findNodes, isHolder } from '../slots/nodes.ts';
 import { parseSpec } from '../spec/parse.ts';
 import { countedSpec, type Spec, slotsOf } from '../spec/spec.ts';
-import { type WallMs, wallMs } from '../time.ts';
+import { wallMs } from '../time.ts';
 import type { ClusterSnapshot } from './action.ts';
-import { type RetryOptions, withRetries } from './retry.ts';
 
 /** Tells a function where to find its cluster. */
 export interface ClusterLocation {
@@ -69,27 +70,6 @@ function inferSize(spec: Spec, nodes: readonly NodeView[]): Pick<SizeRecord, 'de
   if (slots.every((slot) => initialSlots.has(slot))) return null;
   const lowerSlots = Array.from({ length: Math.max(...slots) }, (_, slot) => slot);
   return { desired: slots.length, removedSlots: lowerSlots.filter((slot) => !occupied.has(slot)) };
-}
-
-interface StoredSize {
-  /** The size record, or null if it is missing or invalid. */
-  readonly record: SizeRecord | null;
-  /** The ETag for a conditional write, or null if the object does not exist. */
-  readonly etag: string | null;
-  readonly changedMs: WallMs;
-}
-
-const NO_SIZE: StoredSize = { record: null, etag: null, changedMs: wallMs(0) };
-
-/** Reads the size record. Only a cluster that scales automatically has one. */
-export function* readSize({ scaling, bucket }: Spec): Script<CloudResult<StoredSize>> {
-  if (scaling === undefined) return success(NO_SIZE);
-  const stored = yield* call({ op: 'readSize', bucket });
-  if (!stored.ok) return stored;
-  if (stored.value === null) return success(NO_SIZE);
-  const { text, etag, changedMs } = stored.value;
-  const parsed = parseSize(text);
-  return success({ record: parsed.ok ? parsed.value : null, etag, changedMs });
 }
 
 /** Returns the target groups of all workloads, each with the port that nodes register. */

@@ -5,6 +5,7 @@
  */
 import type { CloudError, NodeView } from '../cloud/calls.ts';
 import { call, callAll, now, pause, type Script } from '../cloud/script.ts';
+import { type FillAction, type FillOptions, type FillResult, fillSlots } from '../launches/fill.ts';
 import { NODE_TIMINGS } from '../node/timings.ts';
 import { bySlot, findNodes, isHolder, isLiveNode, nextSlotLaunch } from '../slots/nodes.ts';
 import { type Spec, slotsOf, ssmJson } from '../spec/spec.ts';
@@ -14,7 +15,6 @@ import { SECOND_MS } from '../units.ts';
 import type { ClusterSnapshot } from './action.ts';
 import type { ClusterLocation } from './cluster-snapshot.ts';
 import { quoteConsole } from './consoles.ts';
-import { type FillAction, type FillOptions, type FillResult, fillSlots } from './fill.ts';
 
 /** Launches a node for every empty slot. Stack updates do this too, because the cluster may have no running agent. */
 export function* fillEmptySlots(

@@ -5,6 +5,7 @@ import { call, callAll, now, type Script } from '../cloud/script.ts';
 import { IDLE } from '../deadline/policy.ts';
 import { uniformProgress } from '../deadline/rules.ts';
 import type { Resources } from '../hardware/resources.ts';
+import { readReleaseRecord } from '../launches/versions.ts';
 import { MAX_PLANNED_TASKS, type Need } from '../scaling/demand.ts';
 import { type EmptySlots, hasRecentLaunch } from '../scaling/empty-slots.ts';
 import { fitsNoSize } from '../scaling/packing.ts';
@@ -32,7 +33,6 @@ import type { WallMs } from '../time.ts';
 import { MINUTE_MS } from '../units.ts';
 import type { FallbackAction } from './action.ts';
 import { type ReadBudget, readWithin } from './read-budget.ts';
-import { readReleaseRecord } from './versions.ts';
 
 /** The first agent reads the rest of the queue, so this only has to be quick. */
 const READS_PER_PAGE = 50;

@@ -9,6 +9,8 @@ import type { ClusterEvent } from '../cloud/fallback-calls.ts';
 import { call, now, type Script } from '../cloud/script.ts';
 import type { DrainCause } from '../interruption/causes.ts';
 import type { Signal } from '../interruption/signals.ts';
+import type { FillAction } from '../launches/fill.ts';
+import { readReleaseRecord } from '../launches/versions.ts';
 import type { ReleaseRecord } from '../release/record.ts';
 import { launchRecordKey } from '../slots/launch.ts';
 import { generationOf, inSlot, isHolder, isLiveNode, newerHolder, nextSlotLaunch } from '../slots/nodes.ts';
@@ -31,14 +33,13 @@ import {
 import { readTargets } from './cluster-snapshot.ts';
 import { evaluateInterruption, evaluateTermination } from './decisions.ts';
 import { findRefusedRollbacks } from './delayed-rollback.ts';
-import type { FillAction } from './fill.ts';
 import { withUrgentSlots } from './first-slots.ts';
 import { hasBucketRecovered } from './paused-slots.ts';
 import { orphanActions, planReconciliation, type ReconciliationPlan } from './reconcile.ts';
 import { refillRefused } from './refill.ts';
+import { leaveToAgents, type StandIn } from './stand-in.ts';
 import { isUnattended } from './start.ts';
 import { parseTerminationMetrics, spotCost, type TerminationMetrics } from './termination-metrics.ts';
-import { readReleaseRecord } from './versions.ts';
 
 export interface FallbackResult {
   readonly decision: FallbackDecision;
@@ -154,7 +155,7 @@ function* readReplacementReason({ slotLaunch }: NodeView, bucket: string): Scrip
   return isObject(record) ? replacementReasonIn(record.reason) : null;
 }
 
-export interface ReconciliationResult extends ReconciliationPlan {
+export interface ReconciliationResult extends ReconciliationPlan, Pick<StandIn, 'standsInFor'> {
   readonly results: ActionResults;
   readonly events: readonly ClusterEvent[];
   /** The release record. It is null if there is none, and undefined if it could not be read. */
@@ -188,7 +189,9 @@ export function* reconcile(snapshot: ClusterSnapshot, options: ActionOptions): S
   const { wallMs } = yield* now();
   const release = yield* readReleaseRecord(spec);
   const isBucketBack = yield* hasBucketRecovered({ ...snapshot, wallMs });
-  const plan = planReconciliation({ ...snapshot, wallMs, impaired, targets, release, isBucketBack });
+  const allowed = planReconciliation({ ...snapshot, wallMs, impaired, targets, release, isBucketBack });
+  const { actions, standsInFor, refusals } = yield* leaveToAgents(allowed.actions, spec);
+  const plan = { ...allowed, actions };
   const repairUntilMs = after(options.untilMs, -CLEANUP_RESERVE_MS);
   const repairOptions = {
     ...options,
@@ -197,7 +200,7 @@ export function* reconcile(snapshot: ClusterSnapshot, options: ActionOptions): S
     stopsAtRefusedSize: isUnattended(spec, nodes, wallMs),
   };
   const repairs = yield* carryOut(plan.actions, yield* withUrgentSlots(spec, nodes, plan.actions), repairOptions);
-  const filled = yield* refillRefused(repairs.filled, spec, repairOptions);
+  const filled = [...(yield* refillRefused(repairs.filled, spec, repairOptions)), ...refusals];
 
   const orphans = yield* call({ op: 'findOrphans', cluster: spec.cluster, clusterUid: spec.clusterUid });
   const deletions = orphans.ok ? orphanActions(orphans.value, { ...snapshot, wallMs: (yield* now()).wallMs }) : [];
@@ -209,6 +212,7 @@ export function* reconcile(snapshot: ClusterSnapshot, options: ActionOptions): S
   if (!orphans.ok) failures.push({ op: 'findOrphans', error: orphans.error });
   return {
     ...plan,
+    standsInFor,
     release,
     counts: { ...plan.counts, stoppedUpdates: Math.max(plan.counts.stoppedUpdates, refused.length) },
     actions: [...plan.actions, ...deletions],

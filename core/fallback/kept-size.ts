@@ -1,5 +1,6 @@
 /** Restores a larger size from `synkti scale` after a deployment has overwritten the spec: see spec/size-override.ts. */
 import type { CloudResult } from '../cloud/calls.ts';
+import { type RetryOptions, withRetries } from '../cloud/retry.ts';
 import { call, now, pause, type Script } from '../cloud/script.ts';
 import { success } from '../result.ts';
 import { parseSpec } from '../spec/parse.ts';
@@ -7,7 +8,6 @@ import { keptSize } from '../spec/size-override.ts';
 import { type Spec, ssmJson } from '../spec/spec.ts';
 import { SECOND_MS } from '../units.ts';
 import { isDeploying } from './proof-wait.ts';
-import { type RetryOptions, withRetries } from './retry.ts';
 
 /** SSM can return the earlier value for a while after a write. */
 const STALE_READS = 3;

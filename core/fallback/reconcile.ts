@@ -6,18 +6,21 @@
  *     2. Terminate nodes that are broken or no longer needed (terminations.ts).
  *     3. Fill the slots that have no working node, unless their launches back off (paused-slots.ts), or wait for the end
  *        of a failed node or for a probe (slots/failed-attempts.ts).
- *     4. If no slot is empty, start one kind of voluntary replacement (voluntary.ts).
+ *     4. If no slot is empty, start a voluntary replacement (launches/voluntary.ts). stand-in.ts drops this action while the
+ *        agents take their turns.
  *
- * The reconciler remembers nothing between runs. All its timeouts count from times that AWS reports: launches, spec
+ * The plan remembers nothing between runs. All its timeouts count from times that AWS reports: launches, spec
  * changes, and failed status checks. They are longer than the agents' timeouts, so it acts only if no agent did.
  */
 
 import type { NodeView } from '../cloud/calls.ts';
 import type { Orphan } from '../cloud/fallback-calls.ts';
 import { invariant } from '../invariant.ts';
+import type { ZoneFacts } from '../launches/candidates.ts';
+import { MAX_FILLS } from '../launches/fill.ts';
+import { occupancyOf, planIfComplete } from '../launches/voluntary.ts';
 import { addAnswers, type RecentAnswers } from '../relay/recent.ts';
 import { releaseState } from '../release/record.ts';
-import { withAwaitedSlots } from '../scaling/empty-slots.ts';
 import { isFailedAttempt, slotsAwaitingProbes } from '../slots/failed-attempts.ts';
 import {
   bySlot,
@@ -34,7 +37,6 @@ import { type Spec, slotsOf } from '../spec/spec.ts';
 import { hasZoneShare } from '../spec/zone-share.ts';
 import { MINUTE_MS } from '../units.ts';
 import type { ClusterState, FallbackAction } from './action.ts';
-import type { ZoneFacts } from './candidates.ts';
 import {
   findLaunchLoops,
   hasCrashLoop,
@@ -42,10 +44,8 @@ import {
   hasStoppedUpdate,
   wasDeniedLaunch,
 } from './cluster-events.ts';
-import { MAX_FILLS } from './fill.ts';
 import { type PauseFacts, slotsToFill } from './paused-slots.ts';
 import { findBrokenNodes, type HealthFacts, planTerminations } from './terminations.ts';
-import { planVoluntaryReplacement } from './voluntary.ts';
 
 export interface ReconciliationFacts extends ZoneFacts, HealthFacts, PauseFacts {}
 
@@ -93,15 +93,11 @@ export function planReconciliation(facts: ReconciliationFacts): ReconciliationPl
   const nodesIn = bySlot(nodes);
   const workingNodesIn = bySlot(working);
 
-  const slots = [...slotsOf(spec)];
-  const emptySlots = slots.filter((slot) => workingNodesIn(slot).length === 0);
-  const serving = slots.filter((slot) => workingNodesIn(slot).some(({ phase }) => phase === 'serving')).length;
-  const occupied = slots.length - emptySlots.length;
-  const surplus = working.length - occupied;
-  invariant(serving <= occupied && surplus >= 0, 'Every serving slot is occupied, and every occupied slot has a node.');
+  const occupancy = occupancyOf(spec, working);
+  const { emptySlots, allSlotsServe } = occupancy;
+  const surplus = working.length - (slotsOf(spec).size - emptySlots.length);
+  invariant(surplus >= 0, 'Every occupied slot has a node.');
 
-  const awaited = withAwaitedSlots(spec, (slot) => !emptySlots.includes(slot));
-  const allSlotsServe = serving === awaited.desired;
   const terminations = planTerminations({ ...facts, broken, workingNodesIn, allSlotsServe });
   const ended = new Set(terminations.map(({ instanceId }) => instanceId));
   const staysFailed = (node: NodeView): boolean =>
@@ -114,10 +110,7 @@ export function planReconciliation(facts: ReconciliationFacts): ReconciliationPl
     .map(
       (slot): FallbackAction => ({ type: 'fill', slotLaunch: nextSlotLaunch(slot, nodesIn(slot)), kind: 'required' }),
     );
-  const isComplete = occupied === awaited.desired && terminations.length === 0;
-  const voluntary = isComplete
-    ? planVoluntaryReplacement({ ...facts, spec: awaited, wholeSpec: spec }, allSlotsServe)
-    : null;
+  const voluntary = terminations.length === 0 ? planIfComplete(facts, occupancy) : null;
   return {
     actions: [
       ...deregisterStaleTargets(facts),

@@ -4,12 +4,12 @@
  */
 import { backoffMs } from '../backoff.ts';
 import { call, now, type Script, waitUntil } from '../cloud/script.ts';
+import { type FillAction, type FillOptions, type FillResult, fillSlots, MAX_FILLS } from '../launches/fill.ts';
 import { isSameSize } from '../sizes/node-sizes.ts';
 import { slotsAwaitingProbes } from '../slots/failed-attempts.ts';
 import { bootPauseMs, findNodes, inSlot, isHolder, nextSlotLaunch } from '../slots/nodes.ts';
 import { type Spec, slotsOf } from '../spec/spec.ts';
 import { after } from '../time.ts';
-import { type FillAction, type FillOptions, type FillResult, fillSlots, MAX_FILLS } from './fill.ts';
 import { isUnattended, startFromZero } from './start.ts';
 
 /** The first pause before slots that have stayed the same are asked for again. */

@@ -4,7 +4,9 @@
  */
 
 import { type CloudError, isNotOffered, isPendingVerification } from '../cloud/calls.ts';
+import { type RetryOptions, withRetries } from '../cloud/retry.ts';
 import { call, type Script } from '../cloud/script.ts';
+import type { FillResult } from '../launches/fill.ts';
 import { chooseTypes, type TypeRequirements } from '../sizes/allowed-types.ts';
 import { ACCOUNT_LOCKS, findLock, readableMessage } from '../slots/account-locks.ts';
 import { CLUSTER_NAME } from '../spec/spec.ts';
@@ -13,8 +15,6 @@ import { countText } from '../text/format.ts';
 import { isObject } from '../text/json.ts';
 import type { MonoMs } from '../time.ts';
 import type { EmptyBucketResult, RemovalResult } from './deployment.ts';
-import type { FillResult } from './fill.ts';
-import { type RetryOptions, withRetries } from './retry.ts';
 
 /**
  * A request for one of several kinds of custom resource. The fields `proof`, `programs`, `contents`, and `requirements`

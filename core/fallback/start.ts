@@ -16,11 +16,11 @@ import { success } from '../result.ts';
 import { limitsAt, type Resize, sizeFromZero, slotRange } from '../scaling/scaler.ts';
 import { resized, sizedSpec, sizeText } from '../scaling/size.ts';
 import { isSamePlan, type SlotPlan, withoutPlan } from '../scaling/slot-plan.ts';
+import { readSize } from '../scaling/stored-size.ts';
 import { catalogOf } from '../sizes/node-sizes.ts';
 import { inSlot, isServing, reportsFailure } from '../slots/nodes.ts';
 import { isPaused, type SizeReason, type Spec, slotsOf } from '../spec/spec.ts';
 import type { WallMs } from '../time.ts';
-import { readSize } from './cluster-snapshot.ts';
 import { EMPTY_QUEUE, hopelessIn, planSlots, readQueueHead, UNREAD_QUEUE, usableNodes } from './first-slots.ts';
 
 export interface StartResult {

@@ -32,6 +32,7 @@ import { checkInvariants } from './invariants.ts';
 import { reconcileVacancies } from './launch/empty-slots.ts';
 import { reconcileLaunchLimit } from './launch/launch-limit.ts';
 import { reconcileProvisioning } from './launch/provisioning.ts';
+import { reconcileTurn } from './launch/turn.ts';
 import { buildMeta, gossip, handlePublication, publishMeta } from './peers/gossiping.ts';
 import { reconcileOwnTags } from './peers/own-tags.ts';
 import type { NodeEffect, NodeEvent } from './port.ts';
@@ -81,6 +82,8 @@ const CONTROLLERS: readonly ((state: NodeState, step: Step) => void)[] = [
   // After the controllers that request a launch (interruption, update, postponement, repair, and leaving), because a
   // request schedules no wake-up of its own.
   reconcileProvisioning,
+  // Runs a script with its own calls. No other controller depends on its place.
+  reconcileTurn,
   // The spec and the size change only when a response arrives, so all controllers of a step see the same ones. The spec
   // is polled after reconcileLeaving, which holds back the node's replacement while a read is pending.
   reconcileSpec,

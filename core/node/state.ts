@@ -9,6 +9,7 @@ import type { Drain } from '../drain/drain.ts';
 import type { GossipState } from '../gossip/gossip.ts';
 import type { Address, Leaving, Meta } from '../gossip/member.ts';
 import { NO_INTERRUPTION } from '../interruption/tracker.ts';
+import type { TurnResult } from '../launches/turn.ts';
 import { effectiveRevision } from '../release/drift.ts';
 import type { ReleaseRecord } from '../release/record.ts';
 import type { Provisioning } from '../slots/provisioning-state.ts';
@@ -26,6 +27,7 @@ import { BatchState } from './release/batch-state.ts';
 import { ReleaseProgress } from './release/release-state.ts';
 import { ReplicaState } from './replicas/replica-state.ts';
 import { ScalingState } from './scaling/scaling-state.ts';
+import type { RunningScript } from './script-state.ts';
 import { LONG_AGO } from './step.ts';
 import { type NodeTimings, nodeTimings } from './timings.ts';
 
@@ -196,6 +198,10 @@ export class NodeState {
   failedStartsBefore = 0;
   /** The empty slots, by slot. */
   readonly vacancies = new Map<number, WatchedVacancy>();
+  /** When the node next considers its voluntary replacement, or the script that is doing so: see turn.ts. */
+  turn: { readonly dueMs: MonoMs } | RunningScript<TurnResult> = { dueMs: LONG_AGO };
+  /** When EC2 launched this instance, or null if the listing at the start of this agent did not show that. */
+  launchTimeMs: number | null = null;
 
   // Risks and voluntary disruptions (interruption.ts, rolling-update.ts, safety.ts)
 

@@ -3,7 +3,7 @@
  *
  * - A node whose instance type or subnet the spec lacks is outdated. Adding a type or a subnet outdates no node.
  * - A new machine image that AWS published under the same name outdates all nodes only until it has proved itself. So
- *   an update replaces one node. In a service, the reconciler then replaces the others (fallback/candidates.ts).
+ *   an update replaces one node. In a service, the others then follow in their turns (launches/candidates.ts).
  *
  * Each node expresses the result in the revision that it publishes. Its peers, of whichever release, need no other fact.
  */

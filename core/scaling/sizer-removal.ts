@@ -128,7 +128,7 @@ function findIdleTimes(unneeded: readonly SlotBin[], { spec, catalog, demand }: 
 
 /**
  * If this slot were given up, a busy spot node would take the place of the On-Demand base in the minimum, and keep it. So
- * only its size changes, and the reconciler replaces the node in its slot: see `oversizedBaseNodes`.
+ * only its size changes, and the node is replaced in its slot: see `oversizedBaseNodes`.
  */
 function shrinkBaseSlot(slot: SlotBin, draft: Draft): void {
   if (slot.bin.items.length > 0 || !isTooLarge(slot, draft)) return;

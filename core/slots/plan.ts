@@ -77,7 +77,7 @@ export function planAttempt(
   return shareCount === undefined ? planned : { ...planned, shareCount: undefined };
 }
 
-/** The reconciler has already counted the working zones for a launch that corrects an excess. */
+/** launches/candidates.ts has already counted the working zones for a launch that corrects an excess. */
 const limitOfLaunch = ({ shareRule }: Provisioning, spec: Spec, { failedZones }: PoolFacts): number | null =>
   zoneSpotLimit(spec, shareRule === 'strict' ? [] : failedZones);
 

@@ -4,7 +4,7 @@
  *
  * plan.ts leaves the zones that it knows to be full out of a launch's requests, and provisioning-share.ts then looks for
  * launches that it cannot know of yet. If no request remains, the node is On-Demand. If EC2 refuses that too, the launch
- * exceeds the share, and the reconciler corrects that later.
+ * exceeds the share, and a voluntary replacement corrects that later.
  */
 import type { NodeView, PoolChoice } from '../cloud/calls.ts';
 import { isOnDemandSlot } from '../spec/on-demand.ts';

@@ -66,6 +66,8 @@ export const POLICY = {
    * node's `provingMs` applies.
    */
   trialMs: optionalDuration,
+  /** The interval of the reconciler, and the least time between two voluntary replacements: see launches/turn.ts. */
+  reconcileMs: { ...duration(300_000), read: (field: Field): number => field.integer(1, 86_400_000) },
   /** Restarts workloads that stay unhealthy, and replaces their nodes if that does not help. */
   repair: { default: true, read: (field: Field): boolean => field.boolean(true) },
   /**

@@ -79,7 +79,7 @@ export const LAUNCH = {
   balanceZones: optional((field) => field.boolean(true)),
   /** The share of the slots that may have a Spot node in one zone: see zone-share.ts, which also has the default. */
   maxZoneSpotPercent: optional((field) => field.integer(1, 100)),
-  /** The reconciler replaces nodes that are older. Absent: there is no limit. */
+  /** Nodes that are older are replaced. Absent: there is no limit. */
   maxNodeAgeMs: optional((field) => field.integer(1, Number.MAX_SAFE_INTEGER)),
   /** The most disk that one task, or all tasks of a node together, may reserve. If it is absent, they may reserve none. */
   maxTaskDiskGiB: optional((field) => field.integer(1, MAX_VOLUME_GIB)),

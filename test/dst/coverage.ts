@@ -7,7 +7,7 @@ import type { Profiler } from 'node:inspector';
 import { Session } from 'node:inspector/promises';
 
 const ROOT = new URL('../../', import.meta.url).href;
-const FOLDERS = ['node', 'release', 'slots', 'fallback', 'scaling'].map((name) => `core/${name}/`);
+const FOLDERS = ['node', 'release', 'slots', 'launches', 'fallback', 'scaling'].map((name) => `core/${name}/`);
 /** A story that takes a branch does not always depend on its result, so one is not enough. */
 const ENOUGH_STORIES = 5;
 

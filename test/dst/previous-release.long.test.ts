@@ -37,6 +37,19 @@ describe.each(['an upgrade', 'a rollback'])('%s', NEEDS_HISTORY, (change) => {
       end expect nodes flawed = 0`);
   });
 
+  it('launches no node twice while returns to Spot and renewals are due', async () => {
+    await playMixed(`cluster nodes=4 age=1h
+      2m shortage spot for=50m
+      3m interrupt count=2
+      61m deploy template=good
+      90m expect nodes on-demand = 0
+      90m expect outdated = 0
+      90m expect duplicates = 0
+      90m expect cut-requests = 0
+      5m..90m/10s expect serving = 4
+      90m stop`);
+  });
+
   it('has one deciding node if its lowest slot is unhealthy halfway', async () => {
     const { machines } = await playMixed(`cluster defaults=off scale=tasks web min=2 types=mixed
       2m deploy template=good

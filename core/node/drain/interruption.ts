@@ -44,7 +44,7 @@ import { areTasksMovable, isSuccessorPrepared, type WaitFields } from './tasks.t
 const UNCLEAR_RESPONSES_TO_LOG = 3;
 /** A step that comes this much later than planned shows that the agent has not run, for example on a machine that swaps. */
 const STALLED_MS = 20_000;
-/** After this many failed replacements, a node in an avoided zone leaves its move to the reconciler, which is slower. */
+/** After this many failed replacements, a node in an avoided zone leaves its move to its turns, which are slower. */
 const MAX_MOVES = 3;
 
 /** The fields that a notice, or the start or end of a risk, changes. */
@@ -163,7 +163,7 @@ function replaceEarly(
 function leaveAvoidedZone(state: Writable<'standby' | 'provisionings'>, step: Step): void {
   if (!isNextToLeaveZone(state)) return;
   if (state.standby === 'keep') state.standby = 'none';
-  // The zone can be why the only version has failed, so one node tries it elsewhere. The reconciler makes later attempts.
+  // The zone can be why the only version has failed, so one node tries it elsewhere. Later attempts wait for a turn.
   const attempts = hasOnlyFailedVersion(state.spec, state.release.record) ? 1 : MAX_MOVES;
   if (state.failedReplacements.count >= attempts) return;
   // A node that has not taken over yet launches nothing, so that a slot never has a chain of replacements.

@@ -1,6 +1,6 @@
 /**
  * Avoids paying for two nodes while one of them waits for tasks that cannot move (tasks/queue/nodes/movable.ts). This node tells
- * the reconciler about long ones, which then does not start an optional replacement (fallback/voluntary.ts). An update or
+ * others about long ones, so that no optional replacement starts (launches/voluntary.ts). An update or
  * an operator cannot wait like that, so their replacement starts, and leaves if it stays idle (postponed-replacement.ts).
  *
  * Nobody knows how long a task will take. A task counts as long, unless both it and the last task that ended have run

@@ -1,7 +1,7 @@
 /**
  * With `capacity.maxZoneSpotPercent`, a working On-Demand node stays until its Spot successor has been healthy for a while,
  * because scarce capacity often comes back for only minutes. Both serve meanwhile. If EC2 takes the successor, the slot
- * launches nothing, and the reconciler tries again later. Only the successor takes new tasks, because the old node is about to go.
+ * launches nothing, and the old node tries again in a later turn. Only the successor takes new tasks, because the old node is about to go.
  *
  * Updates, rollbacks, repairs, and moves out of an avoided zone do not wait, because their old node should go.
  */

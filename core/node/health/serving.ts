@@ -41,7 +41,9 @@ function checkEc2(state: Writable<'calls'>, step: Step): void {
 }
 
 function handleEc2Check(
-  state: Writable<'ec2CheckDueMs' | 'failedStartsBefore' | 'rebalancePauseMs' | 'repair' | 'release' | LeaveFields>,
+  state: Writable<
+    'ec2CheckDueMs' | 'launchTimeMs' | 'failedStartsBefore' | 'rebalancePauseMs' | 'repair' | 'release' | LeaveFields
+  >,
   outcome: Outcome<'findNodes'>,
   step: Step,
 ): void {
@@ -50,6 +52,7 @@ function handleEc2Check(
     return;
   }
   const { identity, spec } = state;
+  state.launchTimeMs ??= outcome.value.find((node) => node.instanceId === identity.id)?.launchTimeMs ?? null;
   const others = outcome.value.filter((node) => node.instanceId !== identity.id && node.state === 'running');
   gossip(state, { type: 'join', seeds: seedAddresses(others, spec.gossip.port) }, step);
   // A partition can hide a node that EC2 lists.

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { planVoluntaryReplacement } from '../../fallback/voluntary.ts';
+import { planVoluntaryReplacement } from '../../launches/voluntary.ts';
 import { DEFAULT_POLICY } from '../../spec/policy.ts';
 import { wallMs } from '../../time.ts';
 import { specOf } from '../fixtures.ts';

@@ -2,8 +2,8 @@
 import { describe, expect, it } from 'vitest';
 import type { LaunchRequest, NodeView, SlotRecord } from '../../cloud/calls.ts';
 import type { AnyCall, AnyOutcome } from '../../cloud/fallback-calls.ts';
-import { type FillAction, fillSlots } from '../../fallback/fill.ts';
 import { planReconciliation, type ReconciliationFacts } from '../../fallback/reconcile.ts';
+import { type FillAction, fillSlots } from '../../launches/fill.ts';
 import { EMPTY_RECORD } from '../../release/record.ts';
 import type { Spec } from '../../spec/spec.ts';
 import { monoMs, wallMs } from '../../time.ts';

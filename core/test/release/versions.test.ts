@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { NodeView } from '../../cloud/calls.ts';
 import { repairFromTag, repairTag } from '../../cloud/repair-tag.ts';
-import { fillSlots } from '../../fallback/fill.ts';
+import { fillSlots } from '../../launches/fill.ts';
 import { parseRelease, parseReleaseOrNull, releaseState, releaseText, type Trial } from '../../release/record.ts';
 import { provenSpec, specToRun } from '../../release/versions.ts';
 import { wantedRevision, workloadsDigest } from '../../spec/revision.ts';

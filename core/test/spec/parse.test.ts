@@ -19,6 +19,7 @@ const minimal = (): Json => ({
   desired: 2,
   launch: {
     templateId: 'lt-0123456789abcdef0',
+    reconcileMs: fc.integer({ min: 1, max: 300_000 }),
     templateVersion: 1,
     pools: [{ instanceType: 'm7g.large', zone: 'us-east-1a', subnetId: 'subnet-1' }],
   },
@@ -319,6 +320,7 @@ function anySpec(): fc.Arbitrary<Spec> {
       deregistrationDelayMs: fc.option(ms),
       requestMs: fc.option(ms),
       trialMs: fc.option(ms),
+      reconcileMs: fc.integer({ min: 1, max: 300_000 }),
       drainMs: ms,
       taskWaitMs: ms,
       unresponsiveTimeoutMs: ms,

@@ -386,7 +386,7 @@ async function playScenario(session: Session, stack: StackRun, tasks: TaskRun | 
   const isSettled = (): boolean => !player.isInterrupting && settled(look, stack);
   const hasSettled = await until(isSettled, timings.noticeMs + timings.healMs + extraMs(stack, timings), signal);
   await until(() => false, CALM_MS, signal);
-  // The reconciler can start to move a node to another zone at any time, and the checks must not see half of a move.
+  // A node can start to move to another zone at any time, and the checks must not see half of a move.
   if (hasSettled) await until(isSettled, timings.healMs, signal);
 }
 

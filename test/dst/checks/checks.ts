@@ -142,6 +142,7 @@ export class Checks {
   onChange(hit?: readonly Node[]): void {
     this.disturbances.onChange(hit);
     this.surge.observe();
+    this.reconciler.observe();
     this.launches.observe();
     this.limits.observe();
     this.zoneShare.observe();
@@ -238,7 +239,7 @@ export class Checks {
   }
 
   onLaunch(launched: Node): void {
-    const { slot, launchedMs, launchedBy } = launched;
+    const { slot, launchedMs, isPlanned } = launched;
     checkRequestsOnLaunch(launched, this.#world);
     this.zoneShare.onLaunch(launched);
     this.launches.onLaunch(launched);
@@ -248,7 +249,7 @@ export class Checks {
     this.canaries.onLaunch(launched);
     const { nodes, setup, machines } = this.#world;
     for (const machine of machines.filter(({ node }) => node.slot === slot)) {
-      const isOptional = launchedBy === 'reconciler' || machine.node.record.rebalanceNoticeMs !== null;
+      const isOptional = isPlanned || machine.node.record.rebalanceNoticeMs !== null;
       machine.node.seemedFree = isOptional && !hasLongTask(machine);
     }
     const isFutile = (node: Node): boolean => node.launchedMs > launchedMs - HOUR_MS && !node.hasRunTask;
@@ -307,6 +308,7 @@ export class Checks {
     this.versions.check();
     this.deadlines.check();
     this.surge.observe();
+    this.reconciler.observe();
     this.launches.observe();
     this.limits.observe();
     this.zoneShare.observe();

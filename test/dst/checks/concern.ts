@@ -14,6 +14,8 @@ export interface Concern {
   /** The bound counts anew whenever this changes. */
   readonly progress?: number;
   readonly boundMs: number;
+  /** It ends with a voluntary replacement, which waits for its time and its turn. */
+  readonly needsTurn?: true;
   /** The concern may last while it has a cause, and `synkti status` names one of them. */
   readonly causes?: readonly Cause[];
 }

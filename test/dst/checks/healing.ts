@@ -1,6 +1,6 @@
 /**
- * Agents alone make a service whole again soon after losses and brief shortages. Without a reconciler, nothing else moves
- * their nodes, so one short bound covers all that is left to do.
+ * Agents alone make a service whole again soon after losses and brief shortages. One short bound covers all that is left to
+ * do, apart from voluntary replacements.
  */
 import { isCurrent } from '@synkti/core/spec/revision';
 import { MINUTE_MS } from '@synkti/core/units';
@@ -22,7 +22,9 @@ export function* healingConcerns(situation: Situation): Iterable<Concern> {
     yield { check: 'Progress', text: 'the update does not end', boundMs: bounds.lossMs + UPDATE_MS };
     return;
   }
-  const [text = sharedSlot(world)] = [...serviceConcerns(situation)].map((concern) => concern.text);
+  const [text = sharedSlot(world)] = [...serviceConcerns(situation)].flatMap((concern) =>
+    concern.needsTurn ? [] : concern.text,
+  );
   if (text === undefined) return;
   // A singleton waits until EC2 shows that its last holder has ended.
   const boundMs = bounds.lossMs + (text.includes('singleton') ? 2 * MINUTE_MS : 0);

@@ -87,7 +87,7 @@ export class LimitChecks {
     const failed = live.filter(
       (other) => isFailed(other) && other.record.interruption === null && !other.hasDownloaded,
     );
-    const isPatient = node.launchedBy === 'reconciler' && !cloud.refusesTerminations;
+    const isPatient = node.isPlanned && !cloud.refusesTerminations;
     const isTerminated = ({ record }: Node): boolean => record.state !== 'pending' && record.state !== 'running';
     if (failed.filter((other) => !isTerminated(other)).length > (isPatient ? 0 : 1))
       throw new Violation('No waste', `a node starts beside a failed one (${node.name} beside ${names(failed)})`);

@@ -1,7 +1,8 @@
-/** What the reconciler may replace, and what it must clean up: see "The reconciler" in docs/design/failover.md. */
+/** What a turn may replace, when the reconciler may stand in, and what it must clean up: see docs/design/failover.md. */
 
 import type { Orphan } from '@synkti/core/cloud/fallback-calls';
 import { TAG } from '@synkti/core/cloud/tags';
+import type { TurnRecord } from '@synkti/core/launches/turn';
 import type { LaunchRecord } from '@synkti/core/slots/launch';
 import { MINUTE_MS } from '@synkti/core/units';
 import type { Node } from '../world/node.ts';
@@ -16,6 +17,8 @@ const STALE_MS = 2 * MINUTE_MS;
 /** A younger volume can belong to a launch in progress. */
 const ORPHAN_AGE_MS = 10 * MINUTE_MS;
 const AGENT_GRACE_MS = 5 * MINUTE_MS;
+/** The reconciler reads its clock a few calls before it writes. */
+const CALLS_MS = 1_000;
 /** The terminations of one run arrive within this time. */
 const RUN_MS = 60;
 
@@ -23,9 +26,41 @@ export class ReconcilerChecks {
   readonly #world: World;
   /** When the reconciler ended nodes whose slots had no other node that works. */
   #diagnosesMs: number[] = [];
+  #attempts = 0;
+  /** When each attempt began, apart from those that EC2 has denied. */
+  readonly #attemptsMs: number[] = [];
+  /** The last time at which an agent was unable to take its turn. */
+  #helplessMs = Number.NEGATIVE_INFINITY;
 
   constructor(world: World) {
     this.#world = world;
+  }
+
+  /** Runs after each command, and every ten seconds. */
+  observe(): void {
+    const { live, setup, queue } = this.#world;
+    // The agents of 0.11.0 take no turns.
+    const isHelpless = ({ machine, runningMs }: Node): boolean =>
+      runningMs !== null &&
+      (!machine?.isResponsive || machine.controller.turn === undefined || machine.controller.launchDenied !== null);
+    if (setup.turns === 'off' || live.some(isHelpless)) this.#helplessMs = queue.nowMs;
+  }
+
+  /** The cluster makes one attempt in an interval, and the reconciler makes none while the agents work. */
+  onTurn(by: string, { attempts }: TurnRecord): void {
+    const { queue, setup, checks } = this.#world;
+    const before = this.#attempts;
+    this.#attempts = attempts;
+    if (attempts < before) this.#attemptsMs.pop();
+    if (attempts <= before) return;
+    const gapMs = queue.nowMs - (this.#attemptsMs.at(-1) ?? Number.NEGATIVE_INFINITY);
+    this.#attemptsMs.push(queue.nowMs);
+    const intervals = by === 'reconciler' ? 2 : 1;
+    if (gapMs < intervals * setup.reconcileMs - CALLS_MS && checks.hasKeptRecords)
+      throw new Violation('No waste', `a voluntary replacement starts too soon after the last one (${by})`);
+    const workingMs = queue.nowMs - Math.max(this.#helplessMs, checks.disturbances.lastBlindMs);
+    if (by === 'reconciler' && workingMs > 2 * setup.reconcileMs)
+      throw new Violation('No waste', 'the reconciler stands in while the agents work');
   }
 
   /** Compares the reason that the record of a launch gives with the world. */
@@ -33,11 +68,14 @@ export class ReconcilerChecks {
     const world = this.#world;
     const { spec, live, nodes, cloud, epochMs, setup } = world;
     const next = nodes.get(instanceId);
-    if (next?.launchedBy !== 'reconciler' || reason === undefined || reason === 'avoided-zone') return;
+    const isInTurn = (this.#attemptsMs.at(-1) ?? Number.NEGATIVE_INFINITY) > world.queue.nowMs - STALE_MS;
+    if (next?.launchedBy === 'reconciler' && reason !== undefined && !isInTurn && world.checks.hasKeptRecords)
+      throw new Violation('No waste', `the reconciler launches ${next.name} for ${reason} without a turn`);
+    if (!next?.isPlanned || reason === undefined || reason === 'avoided-zone') return;
     const old = live.find((node) => node.slot === next.slot && node.launchedMs < next.launchedMs);
     if (old === undefined) return;
     const refuse = (isWrong: boolean, text: string): void => {
-      if (isWrong) throw new Violation('No waste', `the reconciler replaces ${old.name} for ${reason} ${text}`);
+      if (isWrong) throw new Violation('No waste', `a turn replaces ${old.name} for ${reason} ${text}`);
     };
     const knownMs = next.launchedMs - STALE_MS;
     const isSpecKnown = cloud.parameter !== null && cloud.parameter.changedMs - epochMs < knownMs;
@@ -52,9 +90,9 @@ export class ReconcilerChecks {
     refuse(ageMs < ON_DEMAND_MS, 'too early');
     refuse(next.record.lifecycle === 'on-demand', 'with an On-Demand node');
     refuse(isSpecKnown && standsInForBase(world, old), 'although only it would outlast the loss of the pool');
-    const hasJustFailed = ({ slot, launchedMs, launchedBy, endedMs, record }: Node): boolean =>
+    const hasJustFailed = ({ slot, launchedMs, isPlanned, endedMs, record }: Node): boolean =>
       slot === old.slot &&
-      launchedBy === 'reconciler' &&
+      isPlanned &&
       launchedMs > old.launchedMs &&
       record.interruption === null &&
       endedMs !== null &&

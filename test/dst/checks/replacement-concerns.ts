@@ -45,6 +45,7 @@ export function* replacementConcerns(situation: Situation): Iterable<Concern> {
   const earlier = [...causesOf(avoided), ...(world.verdict === 'failed' ? [] : ofUpdate)];
   // One replacement can wait for those of another kind.
   const lasting = { progress: all.length, boundMs: bounds.replacementMs };
+  const inTurn = { ...lasting, needsTurn: true } as const;
   if (avoided.length > 0)
     yield {
       check: 'Progress',
@@ -60,14 +61,14 @@ export function* replacementConcerns(situation: Situation): Iterable<Concern> {
     const isUntried = world.registry.deleted.size > 0;
     const untried = causeIf(isUntried, 'the image of the trial is gone', ({ kind }) => kind === 'untried-image');
     const causes = [...causesOf(aged), ...earlier, ...untried];
-    yield { check: 'Progress', text: `no renewal replaces ${names(aged)}`, ...lasting, causes };
+    yield { check: 'Progress', text: `no renewal replaces ${names(aged)}`, ...inTurn, causes };
   }
   if (beyondShare.length > 0) {
     const causes = [...causesOf(beyondShare), ...earlier, ...lackOfOtherNodes(situation, beyondShare)];
     yield {
       check: 'Redundancy',
       text: `a zone keeps more than its share with ${names(beyondShare)}`,
-      ...lasting,
+      ...inTurn,
       causes,
     };
   }
@@ -76,10 +77,10 @@ export function* replacementConcerns(situation: Situation): Iterable<Concern> {
     const causes = [...causesOf(onDemand), ...causesOf(avoided), ...zonesOfAllSpot(situation)];
     const text = `no Spot node replaces ${names(onDemand)}`;
     // The bound starts again until the youngest of them is due.
-    yield { check: 'No waste', text, ...lasting, progress: all.length + youngMs, causes };
+    yield { check: 'No waste', text, ...inTurn, progress: all.length + youngMs, causes };
     if (youngMs === 0 && all.length === onDemand.length && isSteady(world)) {
-      const boundMs = world.setup.reconcileMs + 3 * MINUTE_MS;
-      yield { check: 'No waste', text: `the reconciler passes over ${names(onDemand)}`, boundMs };
+      const boundMs = bounds.turnMs + 3 * MINUTE_MS;
+      yield { check: 'No waste', text: `the turns pass over ${names(onDemand)}`, boundMs, needsTurn: true };
     }
   }
   if (crowded.length > 0) {
@@ -90,7 +91,7 @@ export function* replacementConcerns(situation: Situation): Iterable<Concern> {
     yield {
       check: 'Redundancy',
       text: `the zones have ${nodesByZone(world).map((n) => n.length)} nodes`,
-      ...lasting,
+      ...inTurn,
       boundMs,
       causes,
     };
@@ -164,10 +165,9 @@ function dueNodes(situation: Situation) {
   const nodes = machines.filter(({ node }) => world.slots.has(node.slot)).map(({ node }) => node);
   const hasOtherZone = spec.launch.pools.some(({ zone }) => !avoidedZones.includes(zone));
   const unpaused = isPausedNow(world) ? [] : nodes;
-  const reconciled = setup.functions === 'all' ? unpaused : [];
   // Nodes keep reaching their age, so only those count that have done so by the last command.
   const oldestLaunchMs = world.checks.disturbances.lastMs - (setup.maxNodeAgeMs ?? Number.POSITIVE_INFINITY);
-  const patches = setup.functions === 'all' && world.verdict === 'proven' && !runsOnlyTasks(spec);
+  const patches = world.verdict === 'proven' && !runsOnlyTasks(spec);
   const lacksImage = (node: Node): boolean =>
     patches && !isOutdated(node) && node.record.tags[TAG.templateDigest] !== spec.launch.templateDigest;
   const hasSpot = (pool: PoolSpec): boolean => hasCapacity(world, pool, 'spot', world.live);
@@ -193,13 +193,11 @@ function dueNodes(situation: Situation) {
     outdated: unpaused.filter(isOutdated),
     avoided: hasOtherZone ? nodes.filter(isAvoided) : [],
     aged: unpaused.filter((node) => node.launchedMs <= oldestLaunchMs || lacksImage(node)),
-    onDemand: reconciled.filter(
+    onDemand: unpaused.filter(
       (node) => mayReturn(node) && !world.checks.onDemand.isKeptForTask(node) && !standsInForBase(world, node),
     ),
-    beyondShare: reconciled.filter((node) => isBeyondShare(world, node)),
-    crowded: zones
-      .flatMap((inZone) => (inZone.length > fewest + 1 ? inZone : []))
-      .filter((n) => reconciled.includes(n)),
+    beyondShare: unpaused.filter((node) => isBeyondShare(world, node)),
+    crowded: zones.flatMap((inZone) => (inZone.length > fewest + 1 ? inZone : [])).filter((n) => unpaused.includes(n)),
   };
 }
 

@@ -13,7 +13,7 @@ const STALE_MS = 3 * MINUTE_MS;
 const UNREAD_MS = 1.5 * MINUTE_MS;
 
 interface Exchange {
-  /** The update to one revision, or the reconciler. Each has the whole surge. */
+  /** The update to one revision, or the turns. Each has the whole surge. */
   readonly driver: string;
   readonly old: Node;
   readonly next: Node;
@@ -32,7 +32,7 @@ export function promisedSurge({ spec, slots, live, setup }: World): number {
 }
 
 export class SurgeChecks {
-  /** The most slots that had an additional node for one update, or for the reconciler. */
+  /** The most slots that had an additional node for one update, or for the turns. */
   peak = 0;
   readonly #world: World;
   #exchanges: Exchange[] = [];
@@ -75,12 +75,12 @@ export class SurgeChecks {
     const isAsked = ({ slot, launchedBy, launchedMs }: Node): boolean =>
       slot === old.slot && launchedBy === 'operator' && launchedMs > old.launchedMs;
     if ([...this.#world.nodes.values()].some(isAsked)) return;
-    if (next.launchedBy !== old.id && next.launchedBy !== 'reconciler') return;
+    if (next.launchedBy !== old.id && !next.isPlanned) return;
     // Nodes that do not hear of each other cannot count each other.
     if (queue.nowMs - checks.disturbances.lastBlindMs < STALE_MS || !checks.hasKeptRecords) return;
     this.observe();
     const isUpdate = next.launchedBy === old.id;
-    const driver = isUpdate ? wantedRevision(old.machine.controller.spec) : 'reconciler';
+    const driver = isUpdate ? wantedRevision(old.machine.controller.spec) : 'turns';
     const hasWorked = [...this.#proven].some((revision) => isSameVersion(revision, driver));
     const maySurge = isUpdate ? hasWorked : old.record.lifecycle === 'on-demand';
     const allowed = maySurge ? Math.max(...this.#recent.map(({ surge }) => surge)) : 1;

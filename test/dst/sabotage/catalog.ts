@@ -49,9 +49,25 @@ export const SABOTAGES: readonly Sabotage[] = [
     hint: /no-repair/,
   },
   {
+    name: 'the reconciler does not wait for the agents',
+    breaks: 'design/failover.md: the reconciler stands in only after two intervals without an attempt',
+    file: 'core/fallback/stand-in.ts',
+    from: 'wallMs - sinceMs >= 2 * policy.reconcileMs',
+    to: 'true',
+    hint: /cluster age=|shortage spot/,
+  },
+  {
+    name: 'agents take no turns',
+    breaks: 'design/failover.md: agents replace nodes that work but should go',
+    file: 'core/node/launch/turn.ts',
+    from: 'return isComplete && isCandidate(',
+    to: 'return false && isCandidate(',
+    hint: /cluster age=|shortage spot/,
+  },
+  {
     name: 'old nodes are not renewed',
-    breaks: 'design/rollouts.md: the reconciler replaces nodes above maxNodeAge',
-    file: 'core/fallback/candidates.ts',
+    breaks: 'design/rollouts.md: nodes above maxNodeAge are replaced',
+    file: 'core/launches/candidates.ts',
     from: 'return maxNodeAgeMs === undefined ? [] :',
     to: 'return true ? [] :',
     hint: /cluster age=/,
@@ -59,7 +75,7 @@ export const SABOTAGES: readonly Sabotage[] = [
   {
     name: 'On-Demand nodes never return to Spot',
     breaks: 'concepts.md: after 30 minutes, a slot moves back to Spot',
-    file: 'core/fallback/candidates.ts',
+    file: 'core/launches/candidates.ts',
     from: 'if (spec.launch.onDemandAfter === 0 || zonesWithPlace(facts).length === 0) return [];',
     to: 'return [];',
     hint: /shortage spot for=4m/,
@@ -67,7 +83,7 @@ export const SABOTAGES: readonly Sabotage[] = [
   {
     name: 'the reconciler skips the safety check',
     breaks: 'design/failover.md: a return to Spot must pass the safety check',
-    file: 'core/fallback/voluntary.ts',
+    file: 'core/launches/voluntary.ts',
     from: 'return result.safe ? null : result.reason;',
     to: 'return null;',
     hint: /deploy base=/,
@@ -75,7 +91,7 @@ export const SABOTAGES: readonly Sabotage[] = [
   {
     name: 'a failed release blocks the reconciler',
     breaks: 'design/rollouts.md: renewals and returns to Spot go on after a failed release',
-    file: 'core/fallback/voluntary.ts',
+    file: 'core/launches/voluntary.ts',
     from: "text.startsWith(STOPPED_UPDATE) && reason !== 'update'",
     to: 'false',
     hint: /a failed version stays/,
@@ -128,8 +144,8 @@ export const SABOTAGES: readonly Sabotage[] = [
   },
   {
     name: 'the balance never returns',
-    breaks: 'design/zones.md: the reconciler moves nodes from the fullest zone to the emptiest',
-    file: 'core/fallback/candidates.ts',
+    breaks: 'design/zones.md: nodes move from the fullest zone to the emptiest',
+    file: 'core/launches/candidates.ts',
     from: 'if (!balancesZones(spec)) return [];',
     to: 'return [];',
     hint: /zone=a all/,
@@ -289,7 +305,7 @@ export const SABOTAGES: readonly Sabotage[] = [
   {
     name: 'a node returns to Spot at once',
     breaks: 'concepts.md: a slot moves back to Spot after 30 minutes',
-    file: 'core/fallback/candidates.ts',
+    file: 'core/launches/candidates.ts',
     from: 'olderThan(ON_DEMAND_AT_LEAST_MS,',
     to: 'olderThan(0,',
     hint: /shortage spot for/,
@@ -297,7 +313,7 @@ export const SABOTAGES: readonly Sabotage[] = [
   {
     name: 'a return to Spot falls back to On-Demand',
     breaks: 'concepts.md: a slot moves back only to Spot',
-    file: 'core/fallback/fill.ts',
+    file: 'core/launches/fill.ts',
     from: ' skipOnDemandAttempt(fill);',
     to: ';',
     hint: /Spot is refused/,
@@ -305,7 +321,7 @@ export const SABOTAGES: readonly Sabotage[] = [
   {
     name: 'a failed return to Spot is repeated at once',
     breaks: 'design/failover.md: the next try comes after about an hour',
-    file: 'core/fallback/voluntary.ts',
+    file: 'core/launches/voluntary.ts',
     from: "exemptFrom: ['update'],",
     to: "exemptFrom: ['update', 'failure'],",
     hint: /meet the return/,
@@ -313,7 +329,7 @@ export const SABOTAGES: readonly Sabotage[] = [
   {
     name: 'a pause does not hold back a return to Spot',
     breaks: 'runbook.md: a pause holds back voluntary replacements',
-    file: 'core/fallback/voluntary.ts',
+    file: 'core/launches/voluntary.ts',
     from: "exemptFrom: ['update'],",
     to: "exemptFrom: ['update', 'pause'],",
     hint: /meet the return/,
@@ -321,7 +337,7 @@ export const SABOTAGES: readonly Sabotage[] = [
   {
     name: 'one size keeps the others On-Demand',
     breaks: 'design/failover.md: the oldest On-Demand node of the next size gets the launch',
-    file: 'core/fallback/voluntary.ts',
+    file: 'core/launches/voluntary.ts',
     from: 'isBySize: true,',
     to: '',
     hint: /only one size/,

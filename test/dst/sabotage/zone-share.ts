@@ -22,8 +22,8 @@ export const ZONE_SHARE_SABOTAGES: readonly Sabotage[] = [
   },
   {
     name: 'a zone stays beyond its share',
-    breaks: 'design/zones.md: the reconciler replaces the nodes beyond the share',
-    file: 'core/fallback/voluntary.ts',
+    breaks: 'design/zones.md: the nodes beyond the share are replaced',
+    file: 'core/launches/voluntary.ts',
     from: 'candidates: nodesBeyondShare,',
     to: 'candidates: () => [],',
     hint: /zone-share=(25|34|50)[\s\S]*quota on-demand=0/,
@@ -63,7 +63,7 @@ export const ZONE_SHARE_SABOTAGES: readonly Sabotage[] = [
   {
     name: 'the correction of a share ignores long tasks',
     breaks: 'design/failover.md: the reconciler skips a node with long tasks that cannot move',
-    file: 'core/fallback/voluntary.ts',
+    file: 'core/launches/voluntary.ts',
     from: "launch: 'spread', exemptFrom: [], waitsForTasks: true",
     to: "launch: 'spread', exemptFrom: []",
     hint: /deploy zone-share=/,

@@ -17,6 +17,7 @@ export function optionsLine(seed: number, shape: Shape): string {
     option(0.06, 'no-repair'),
     option(0.08, 'trial=20s', 'trial=3m', 'trial=12m'),
     option(0.2, 'dashboard'),
+    option(0.06, 'turns=off'),
     hasWeb && option(0.15, 'health=command', 'health=none', 'health=none'),
     hasWeb && option(0.2, 'deregistration=0s', 'deregistration=30s', 'deregistration=5m'),
     hasWeb && option(0.15, 'long-requests'),

@@ -1,7 +1,7 @@
 /** What the users of a cluster do in a story: deployments, the commands of `synkti`, requests, and tasks. */
 import { runScript } from '@synkti/aws/fallback/run';
 import { readCluster } from '@synkti/core/fallback/cluster-snapshot';
-import { fillSlots } from '@synkti/core/fallback/fill';
+import { fillSlots } from '@synkti/core/launches/fill';
 import { EMPTY_RECORD, RELEASE_KEY, releaseText } from '@synkti/core/release/record';
 import { pick } from '@synkti/core/rng';
 import { nextSlotLaunch } from '@synkti/core/slots/nodes';

@@ -4,7 +4,7 @@
  */
 
 import { kindOfCode } from '@synkti/aws/errors';
-import { type CloudErrorKind, type LaunchRequest, lockKey, type NodeCall } from '@synkti/core/cloud/calls';
+import { type CloudErrorKind, type LaunchRequest, lockKey, type NodeCall, TURN_KEY } from '@synkti/core/cloud/calls';
 import type { AnyCall, AnyOutcome, Orphan } from '@synkti/core/cloud/fallback-calls';
 import type { SlotLaunch } from '@synkti/core/cloud/slot-generation';
 import { TAG } from '@synkti/core/cloud/tags';
@@ -43,7 +43,7 @@ const SERVICES: readonly (readonly [Service, RegExp])[] = [
   ['elb', /Target/],
   ['cloudwatch', /Alarms/],
   ['ec2', /^(launch|terminate|findNodes|describeNode|tagNode|findImpaired|findSpotPrices)$|Orphan/],
-  ['s3', /SlotRecord|Release|Lock|Size|Object|Marker|Report|OpenTasks/],
+  ['s3', /SlotRecord|Release|Turn|Lock|Size|Object|Marker|Report|OpenTasks/],
 ];
 const TEMPLATE = { description: null, data: { ImageId: 'ami-0123456789abcdef0' } };
 const NO_RESPONSE = failure({ kind: 'unknown', code: 'TimeoutError', message: 'No answer.' } as const);
@@ -57,6 +57,8 @@ export class Cloud {
   readonly calls = new Map<string, number>();
   /** The caller that has launched each instance. */
   readonly launchers = new Map<string, string>();
+  /** The launches that agents make in their turns. */
+  readonly inTurns = new WeakSet<object>();
   /** The services that refuse all calls. */
   readonly outages = new Set<Service>();
   /** The digests of the templates whose machine image does not exist. */
@@ -157,7 +159,7 @@ export class Cloud {
         const caller = { role: 'node', session: by, ...(launchDenial && { launchDenial }) };
         const response = createFleet(ec2, fleetRequestOf(call.request), ctx, caller);
         const [id] = response.Instances.flatMap(({ InstanceIds }) => InstanceIds ?? []);
-        if (id !== undefined && !this.launchers.has(id)) this.launchers.set(id, by);
+        if (id !== undefined && !this.launchers.has(id)) this.launchers.set(id, this.inTurns.has(call) ? 'turn' : by);
         return success(launchAnswerOf(call.request, response, (code) => kindOfCode(code) ?? 'configuration'));
       }
       case 'findNodes': {
@@ -284,6 +286,10 @@ export class Cloud {
         return read(RELEASE_KEY);
       case 'writeRelease':
         return write(RELEASE_KEY, call.body, call.etag);
+      case 'readTurn':
+        return setup.turns === 'off' && by.startsWith('i-') ? refused('configuration', 'AccessDenied') : read(TURN_KEY);
+      case 'writeTurn':
+        return write(TURN_KEY, call.body, call.etag);
       case 'readSize':
         return read(SIZE_KEY);
       case 'writeSize':

@@ -308,6 +308,7 @@ export class Machine {
         return;
       case 'call': {
         const incarnation = this.#incarnation;
+        if (this.controller.calls.pending.get(effect.id)?.purpose === 'script') world.cloud.inTurns.add(effect.call);
         world.cloud.send(effect.call, this.id, effect.timeoutMs, (outcome) => {
           if (incarnation === this.#incarnation) this.deliver({ type: 'outcome', id: effect.id, outcome } as NodeEvent);
         });

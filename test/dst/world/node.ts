@@ -13,7 +13,7 @@ export class Node {
   readonly id: string;
   readonly slotLaunch: SlotLaunch;
   readonly launchedMs: number;
-  /** An instance ID, `deployment`, `function`, `reconciler`, `operator`, or `stranger`. */
+  /** An instance ID, `deployment`, `function`, `reconciler`, `turn` for an agent in its turn, `operator`, or `stranger`. */
   readonly launchedBy: string;
   readonly vCpus: number;
   /** Null until the instance runs, and for good if it cannot boot. */
@@ -65,6 +65,11 @@ export class Node {
     this.launchedMs = nowMs;
     this.lastStayedMs = nowMs;
     this.vCpus = sizeOf(instance.record.instanceType).vCpus;
+  }
+
+  /** True if it comes from the plan that the agents' turns and the reconciler share. */
+  get isPlanned(): boolean {
+    return this.launchedBy === 'turn' || this.launchedBy === 'reconciler';
   }
 
   get record(): InstanceRecord {

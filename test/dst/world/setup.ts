@@ -115,6 +115,7 @@ export function readSetup(words: Words) {
   const isService = hasWeb || ['singleton', 'worker', 'consumer', 'replicas'].some((name) => words.has(name));
   // Stories about other things turn the defaults off, which makes them shorter.
   const hasDefaults = words.choice('defaults', 'on', 'off') === 'on' && isService;
+  const reconcileMs = words.time('reconcile') ?? 5 * MINUTE_MS;
   const setup = {
     seed: words.number('seed') ?? 1,
     /** The first number of slots. */
@@ -157,6 +158,7 @@ export function readSetup(words: Words) {
       taskWaitMs: words.time('task-wait') ?? policy.taskWaitMs,
       deregistrationDelayMs: words.time('deregistration') ?? null,
       requestMs: words.has('long-requests') ? null : 30_000,
+      reconcileMs,
       repair: !words.has('no-repair'),
       admission: words.choice('admission', 'finish', 'evacuate'),
     },
@@ -218,7 +220,9 @@ export function readSetup(words: Words) {
     uploadMs: words.time('upload') ?? 500,
     /** With `requests`, a function only launches nodes for agents that may not. */
     functions: words.choice('functions', 'all', 'requests'),
-    reconcileMs: words.time('reconcile') ?? 5 * MINUTE_MS,
+    reconcileMs,
+    /** With `off`, S3 denies the turn record to the agents, so that they start no voluntary replacement. */
+    turns: words.choice('turns', 'on', 'off'),
     /** The longest time from an event to its function, and the shares of events that are lost or come twice. */
     eventDelayMs: words.time('event-delay') ?? 3 * SECOND_MS,
     lostEvents: words.number('lost-events') ?? 0,

@@ -3,6 +3,7 @@
  * of the machines. The commands of a story (story/) change it, and the checks (checks/) watch it.
  */
 
+import { TURN_KEY } from '@synkti/core/cloud/calls';
 import { launchFromTags, TAG } from '@synkti/core/cloud/tags';
 import type { NodeEffect } from '@synkti/core/node/port';
 import { parseReleaseOrNull, RELEASE_KEY, type ReleaseRecord, releaseState } from '@synkti/core/release/record';
@@ -341,6 +342,7 @@ export class World {
   #onObject(by: string, key: string, before: StoredObject | null, after: StoredObject | null): void {
     if (key.startsWith('tasks/')) this.checks.onTaskObject(by, key, before, after);
     else if (key.startsWith('launches/') && after !== null) this.checks.reconciler.onLaunch(JSON.parse(after.body));
+    else if (key === TURN_KEY && after !== null) this.checks.reconciler.onTurn(by, JSON.parse(after.body));
     else if (key === SIZE_KEY && after !== null) {
       const size = parseSize(after.body);
       if (!size.ok) throw new Error(size.error);

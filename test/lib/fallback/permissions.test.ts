@@ -61,6 +61,8 @@ const ASKED: Readonly<Record<Op, readonly Call[]>> = {
   writeSlotRecord: [['write a slot record', 's3:PutObject', `${BUCKET}/slots/3.json`]],
   readSize: [['read the size record', 's3:GetObject', `${BUCKET}/slots/size.json`]],
   readRelease: [['read the release record', 's3:GetObject', `${BUCKET}/slots/release.json`]],
+  readTurn: [['read the turn record', 's3:GetObject', `${BUCKET}/slots/turn.json`]],
+  writeTurn: [['write the turn record', 's3:PutObject', `${BUCKET}/slots/turn.json`]],
   writeSize: [['write the size record', 's3:PutObject', `${BUCKET}/slots/size.json`]],
   countOpenTasks: [['list tasks', 's3:ListBucket', BUCKET, { 's3:prefix': 'tasks/open/' }]],
   hasImage: [
@@ -155,6 +157,8 @@ const OPS: Readonly<Record<Name, readonly Op[]>> = {
   Reconciler: [
     ...ALL,
     ...EVENT_OPS,
+    'readTurn',
+    'writeTurn',
     'hasImage',
     'deregisterTarget',
     'findTargets',

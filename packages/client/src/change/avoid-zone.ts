@@ -33,7 +33,7 @@ export function avoidZonePlan(name: string, ends: boolean, cluster: Cluster, vie
     steps: ends
       ? [
           'New nodes can start in the zone within one minute.',
-          'If the cluster balances its zones, the reconciler moves nodes back, one at a time.',
+          'If the cluster balances its zones, nodes move back, one at a time.',
         ]
       : [`Within one minute, new nodes start only in ${others.join(', ')}.`, ...(count === 0 ? [] : [replace])],
     safety: safe(ends ? 'The change terminates no node.' : 'No node drains before its replacement serves.'),

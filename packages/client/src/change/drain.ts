@@ -9,7 +9,7 @@ import { realPause, runScript } from '@synkti/aws/fallback/run';
 import { s3Calls } from '@synkti/aws/s3';
 import type { CloudError, NodeView } from '@synkti/core/cloud/calls';
 import { nextGeneration, type SlotLaunch, slotLabel } from '@synkti/core/cloud/slot-generation';
-import { type FillResult, fillSlots } from '@synkti/core/fallback/fill';
+import { type FillResult, fillSlots } from '@synkti/core/launches/fill';
 import { attemptCapacityType } from '@synkti/core/slots/launch';
 import { nextSlotLaunch } from '@synkti/core/slots/nodes';
 import { refusalSummary } from '@synkti/core/slots/refusal';

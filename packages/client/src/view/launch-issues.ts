@@ -2,7 +2,7 @@
 
 import { findLaunchLoops } from '@synkti/core/fallback/cluster-events';
 import { IN_PLACE } from '@synkti/core/fallback/untried';
-import { findDelayedReplacements } from '@synkti/core/fallback/voluntary';
+import { findDelayedReplacements } from '@synkti/core/launches/voluntary';
 import { differsOnlyInImage } from '@synkti/core/release/drift';
 import { slotsAwaitingProbes } from '@synkti/core/slots/failed-attempts';
 import { generationOf, hasFailedToBoot, isHolder, needsRepair } from '@synkti/core/slots/nodes';

@@ -59,7 +59,7 @@ function imbalance(view: Observed): Issue[] {
   const full = zonesAtShare(view);
   if (zones.every(({ zone, nodes }) => full.includes(zone) || Math.max(...counts) - nodes < 2)) return [];
   const listed = zones.map(({ zone, nodes }) => `${nodes} in ${zone}`).join(', ');
-  const text = `The zones are not balanced: ${listed}. The reconciler moves one node at a time, when an emptier zone has capacity and its nodes work.`;
+  const text = `The zones are not balanced: ${listed}. Synkti moves one node at a time, when an emptier zone has capacity and its nodes work.`;
   return [issueOf('unbalanced', text)];
 }
 

@@ -79,7 +79,7 @@ export function findShareIssues(view: Observed): Issue[] {
   for (const zone of new Set(crowded.map((node) => node.zone))) {
     const rows = nodes.filter(({ node }) => node.zone === zone && crowded.includes(node));
     const slots = new Set(rows.map(({ node }) => node.slotLaunch?.slot)).size;
-    const text = `${slots} slots have a spot node in ${zone}, but ${allowed}. That happens if EC2 refuses on-demand nodes, or if the share has shrunk. The reconciler replaces one node at a time, when EC2 has an on-demand node, or a spot node in a zone with room. To see the quotas, run: synkti doctor`;
+    const text = `${slots} slots have a spot node in ${zone}, but ${allowed}. That happens if EC2 refuses on-demand nodes, or if the share has shrunk. Synkti replaces one node at a time, when EC2 has an on-demand node, or a spot node in a zone with room. To see the quotas, run: synkti doctor`;
     found.push(issueOf('zone-share-exceeded', text, rows));
   }
   const staying: NodeRow[] = [];

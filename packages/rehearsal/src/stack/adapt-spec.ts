@@ -54,8 +54,8 @@ const TIMES = (Object.keys(POLICY) as (keyof PolicySpec)[]).filter(
   (name) => (POLICY[name] as { shortenInRehearsal?: boolean }).shortenInRehearsal === true,
 );
 
-/** The end of a recommendation races nothing, because a notice can follow at any time. */
-const WAITS: readonly (keyof PolicySpec)[] = ['atRiskMs'];
+/** The end of a recommendation races nothing, because a notice can follow at any time. Schedules have this scale too. */
+const WAITS: readonly (keyof PolicySpec)[] = ['atRiskMs', 'reconcileMs'];
 
 interface Adapted {
   readonly value: string;

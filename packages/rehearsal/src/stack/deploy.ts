@@ -85,10 +85,10 @@ async function unlessHopeless(
 
 /** Duration of a rolling update per node: a launch and a drain, which follow the pace. */
 const rollMs = ({ pace }: Timings): number => Math.max(25_000, 120_000 * pace);
-/** Duration of the return to spot: one or two runs of the reconciler, and a replacement of all nodes. */
+/** Duration of the return to spot: one or two turns, and a replacement of all nodes. */
 const RETURN_MS = 150_000;
 
-/** A node on probation delays the next return by a run of the reconciler. */
+/** A node on probation delays the next return by a turn. */
 const probationsMs = ({ spec, desired }: StackRun): number => (hasZoneShare(spec) ? (desired * RETURN_MS) / 2 : 0);
 
 /** Additional time for changes, after the recovery from incidents, in ms. */

@@ -3,7 +3,7 @@
  * because CloudFormation runs one at a time.
  */
 
-import { ON_DEMAND_AT_LEAST_MS } from '@synkti/core/fallback/candidates';
+import { ON_DEMAND_AT_LEAST_MS } from '@synkti/core/launches/candidates';
 import { type SizeRecord, sizedSpec } from '@synkti/core/scaling/size';
 import { parseSpec } from '@synkti/core/spec/parse';
 import { type Spec, specParameterName } from '@synkti/core/spec/spec';
@@ -149,7 +149,7 @@ export class StackRun {
     return this.changes.length > 0 || this.#wasEdited;
   }
 
-  /** Makes on-demand nodes half an hour older, so that the reconciler returns them to spot. */
+  /** Makes on-demand nodes half an hour older, so that they return to spot. */
   agePast(): void {
     const { cloud, report } = this.#options;
     const aged = cloud.instances().filter(({ state, lifecycle }) => state === 'running' && lifecycle === 'on-demand');
@@ -157,7 +157,7 @@ export class StackRun {
     if (aged.length === 0) return;
     this.#waitsForSpot = true;
     report(
-      `>> ${countText(aged.length, 'on-demand node is', 'on-demand nodes are')} now half an hour older, so that the reconciler can return to spot`,
+      `>> ${countText(aged.length, 'on-demand node is', 'on-demand nodes are')} now half an hour older, so that the return to spot can start`,
     );
   }
 

@@ -5,7 +5,7 @@
 
 import type { NodeView } from '@synkti/core/cloud/calls';
 import type { SlotLaunch } from '@synkti/core/cloud/slot-generation';
-import { planVoluntaryReplacement } from '@synkti/core/fallback/voluntary';
+import { planVoluntaryReplacement } from '@synkti/core/launches/voluntary';
 import { NODE_TIMINGS } from '@synkti/core/node/timings';
 import { createScaler, stepScaler } from '@synkti/core/scaling/scaler';
 import { resized } from '@synkti/core/scaling/size';

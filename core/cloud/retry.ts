@@ -1,8 +1,9 @@
 /** Retries a script that failed, for as long as the function has time. */
-import type { CloudResult } from '../cloud/calls.ts';
-import { now, pause, type Script } from '../cloud/script.ts';
+
 import type { MonoMs } from '../time.ts';
 import { SECOND_MS } from '../units.ts';
+import type { CloudResult } from './calls.ts';
+import { now, pause, type Script } from './script.ts';
 
 export interface RetryOptions {
   /** The time after which the script stops trying. */

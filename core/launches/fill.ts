@@ -1,30 +1,30 @@
 /**
- * Launches nodes for slots. It drives the same provisioning state machine as the agents (core/slots/provisioning.ts),
- * so a function and an agent that race for a slot still launch only one node.
+ * Launches nodes for slots, in a function or in a node's turn (turn.ts). It drives the same state machine as all other
+ * launches (slots/provisioning.ts), so two callers that race for a slot still launch only one node.
  *
- * Unlike an agent, a function does not wait for the node to join. It stops after one check that the instance has not
+ * This script does not wait for the node to join. It stops after one check that the instance has not
  * ended. If time runs out first, the next caller continues from the slot record in S3.
  */
 import { type CloudCall, type CloudError, type NodeView, tagOutcome } from '../cloud/calls.ts';
-import { callAll, now, type Script, waitUntil } from '../cloud/script.ts';
+import type { RetryOptions } from '../cloud/retry.ts';
+import { type CloudScript, callAll, now, waitUntil } from '../cloud/script.ts';
 import type { SlotLaunch } from '../cloud/slot-generation.ts';
 import { invariant, mustExist } from '../invariant.ts';
 import { sizedSpec } from '../scaling/size.ts';
+import { readSize } from '../scaling/stored-size.ts';
 import { attemptCapacityType, type LaunchedBy, launchRecordCall } from '../slots/launch.ts';
 import { planAttempt } from '../slots/plan.ts';
 import { findFailedZones, placedNodes } from '../slots/pool-facts.ts';
 import type { PoolFacts } from '../slots/pools.ts';
 import { dueCall, handleResponse, markSent, withRefusalTime } from '../slots/provisioning.ts';
 import { type HoldCause, type Provisioning, startProvisioning } from '../slots/provisioning-state.ts';
-import { finalRefusal } from '../slots/refusal.ts';
+import { finalRefusal, refusalOf } from '../slots/refusal.ts';
+import type { ReplacementReason } from '../slots/replacement-reasons.ts';
 import { type Spec, slotsOf } from '../spec/spec.ts';
 import { type Context, type MonoMs, NEVER } from '../time.ts';
-import type { ActionOfType } from './action.ts';
-import { readSize } from './cluster-snapshot.ts';
-import type { RetryOptions } from './retry.ts';
 import { type LaunchSpecs, readLaunchSpecs } from './versions.ts';
 
-/** The reconciler's limit on simultaneous launches. Its next round or run fills the remaining slots. */
+/** The limit on simultaneous launches. The next round or run fills the remaining slots. */
 export const MAX_FILLS = 50;
 
 /**
@@ -33,7 +33,30 @@ export const MAX_FILLS = 50;
  */
 const MAX_HOLDS = 3;
 
-export type FillAction = ActionOfType<'fill'>;
+/** Launches a node for a slot generation. */
+export interface FillAction {
+  readonly type: 'fill';
+  readonly slotLaunch: SlotLaunch;
+  /**
+   * - `required`: retry until a node is launched or time runs out
+   * - `best-effort`: try once
+   * - `return`: try once, and only with spot capacity
+   * - `move`: try once, only in the zones with fewer nodes, and without a fallback to on-demand capacity
+   * - `renew`: like `best-effort`, for a node that has reached its maximum age
+   * - `spread`: try Spot and On-Demand once each, and never exceed a zone's share of Spot nodes
+   */
+  readonly kind: 'required' | 'best-effort' | 'return' | 'move' | 'renew' | 'spread';
+  /** If set, the node gets the newest version, even though that version has not proved itself yet. */
+  readonly isTrial?: true;
+  /** If set, the node replaces one that EC2 is reclaiming, so it does not wait for the limit on launches. */
+  readonly isForNotice?: true;
+  /** Why the slot's node is replaced while it still runs. The launch record stores it. */
+  readonly reason?: ReplacementReason;
+  /** The slots of a batch, including this one. The others launch only if the first gets a node. */
+  readonly batch?: readonly number[];
+  /** The launches that follow if EC2 refuses this one. */
+  readonly otherwise?: readonly FillAction[];
+}
 
 const SHARE_RULES: Readonly<Partial<Record<FillAction['kind'], Provisioning['shareRule']>>> = {
   return: 'spot-only',
@@ -44,6 +67,8 @@ const SHARE_RULES: Readonly<Partial<Record<FillAction['kind'], Provisioning['sha
 export interface FillOptions extends RetryOptions {
   /** Who is launching, as named in the launch records. Without it, no launch records are written. */
   readonly launchedBy?: LaunchedBy;
+  /** The node that launches, if the caller is an agent. */
+  readonly agent?: Pick<NodeView, 'instanceId' | 'slotLaunch'>;
   /** The cluster's nodes, from which the pools follow. Without them, the cluster counts as empty. */
   readonly nodes?: readonly NodeView[];
   /** The IDs of the nodes that have a notice or a rebalance recommendation. */
@@ -88,12 +113,35 @@ interface SlotFill {
   ownLaunch: { readonly slotLaunch: SlotLaunch; readonly instanceId: string } | null;
 }
 
+/**
+ * A batch starts with one launch. During a shortage, each launch sends EC2 several requests, and those of a whole batch
+ * could use up the account's request rate when lost nodes need it.
+ */
+export function* fillInBatches(
+  fills: readonly FillAction[],
+  spec: Spec,
+  options: FillOptions,
+): CloudScript<readonly FillResult[]> {
+  const followers = fills.filter(({ batch, slotLaunch }) => batch !== undefined && batch[0] !== slotLaunch.slot);
+  const leaders = fills.filter((fill) => !followers.includes(fill));
+  const filled = yield* fillSlots(leaders, spec, options);
+  const hasNode = (slot?: number): boolean =>
+    filled.some(({ slotLaunch, instanceId }) => slotLaunch.slot === slot && instanceId !== null);
+  const allowed = followers.filter(({ batch }) => hasNode(batch?.[0]));
+  // After a lost response, the launch may have a node all the same.
+  const isRefused = ({ error, slotLaunch }: FillResult): boolean =>
+    error !== null && refusalOf(error, slotLaunch) !== null;
+  const next = filled.flatMap((result, index) => (isRefused(result) ? (leaders[index]?.otherwise ?? []) : []));
+  const rest = yield* fillSlots(allowed, spec, options);
+  return [...filled, ...rest, ...(next.length === 0 ? [] : yield* fillInBatches(next, spec, options))];
+}
+
 /** Fills all slots concurrently, and returns one result for each action, in the same order. */
 export function* fillSlots(
   actions: readonly FillAction[],
   spec: Spec,
   options: FillOptions,
-): Script<readonly FillResult[]> {
+): CloudScript<readonly FillResult[]> {
   if (actions.length === 0) return [];
   const slots = new Set(actions.map(({ slotLaunch }) => slotLaunch.slot));
   invariant(slots.size === actions.length, 'A function has at most one launch in progress for each slot.');
@@ -136,7 +184,7 @@ export function* fillSlots(
  * Ends the fills whose slots the deciding node has removed during their pause. Smaller nodes have taken over their
  * tasks, so the launch would add a node that nothing needs.
  */
-function* endDroppedFills(fills: readonly SlotFill[], spec: Spec, { nowMs }: Context): Script<void> {
+function* endDroppedFills(fills: readonly SlotFill[], spec: Spec, { nowMs }: Context): CloudScript<void> {
   const resuming = fills.filter((fill) => fill.awaitsSizer && !fill.isDone && fill.provisioning.dueMs <= nowMs);
   const stored = resuming.length === 0 ? null : yield* readSize(spec);
   if (!stored?.ok) return;
@@ -218,7 +266,7 @@ function advance(fill: SlotFill, next: Provisioning, retriesConfigErrors: boolea
   const previousStage = fill.provisioning.stage;
   const { stage } = next;
   fill.provisioning = next;
-  // Provisioning would check a new node only after a pause, but a function checks it right away.
+  // Provisioning would check a new node only after a pause, but a fill checks it right away.
   const continueNow = (): void => {
     fill.provisioning = { ...next, dueMs: nowMs };
   };
@@ -274,8 +322,8 @@ function launchedNode({ slotLaunch, launched }: Provisioning): SlotFill['ownLaun
 function* writeLaunchRecords(
   fills: readonly SlotFill[],
   spec: Spec,
-  { launchedBy, untilMs }: FillOptions,
-): Script<void> {
+  { launchedBy, agent, untilMs }: FillOptions,
+): CloudScript<void> {
   const { nowMs, wallMs } = yield* now();
   if (launchedBy === undefined || nowMs >= untilMs) return;
   const launches = fills.flatMap(({ ownLaunch, action }) => (ownLaunch ? { ...ownLaunch, reason: action.reason } : []));
@@ -284,8 +332,8 @@ function* writeLaunchRecords(
       format: 1,
       slotLaunch,
       instanceId,
-      by: launchedBy,
-      launchedBy: null,
+      by: agent === undefined || agent.slotLaunch?.slot === slotLaunch.slot ? launchedBy : 'peer',
+      launchedBy: agent?.instanceId ?? null,
       reason,
       atMs: wallMs,
     }),

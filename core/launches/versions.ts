@@ -1,9 +1,9 @@
 /**
- * Selects the version that a fallback function launches during a rolling update. The rules are the same as for agents
- * (core/release/versions.ts), except that functions never write the release record.
+ * Selects the version that fill.ts launches during a rolling update. The rules are those of release/versions.ts, except
+ * that it never writes the release record.
  */
 
-import { call, now, type Script } from '../cloud/script.ts';
+import { type CloudScript, call, now } from '../cloud/script.ts';
 import { lastFailedStart, withFailedStarts } from '../release/fallback.ts';
 import { formerVersion, type ProvenVersion, parseReleaseOrNull, type ReleaseRecord } from '../release/record.ts';
 import { newestSpec, prefersNewest, provenSpec, takesVacatedSlot, wasLaunchedWith } from '../release/versions.ts';
@@ -29,14 +29,14 @@ export interface LaunchSpecs {
 }
 
 /** Returns null if there is no record, and undefined if it cannot be read. */
-export function* readReleaseRecord({ bucket }: Spec): Script<ReleaseRecord | null | undefined> {
+export function* readReleaseRecord({ bucket }: Spec): CloudScript<ReleaseRecord | null | undefined> {
   const readRelease = { op: 'readRelease', bucket } as const;
   let stored = yield* call(readRelease);
   for (let attempts = 1; !stored.ok && attempts < MAX_READ_ATTEMPTS; attempts++) stored = yield* call(readRelease);
   return stored.ok ? parseReleaseOrNull(stored.value) : undefined;
 }
 
-export function* readLaunchSpecs(spec: Spec): Script<LaunchSpecs> {
+export function* readLaunchSpecs(spec: Spec): CloudScript<LaunchSpecs> {
   const record = (yield* readReleaseRecord(spec)) ?? null;
   const proven = provenSpec(spec, record);
   if (formerVersion(spec, record) === null) return { forSlot: () => proven, proven, newest: null };

@@ -13,11 +13,17 @@ import { DISTRUST_MS } from '../spec/obstacles.ts';
 import { baseSlots, isOnDemandSlot } from '../spec/on-demand.ts';
 import { isTemplateCurrent, revisionWith, workloadsDigest } from '../spec/revision.ts';
 import { runsOnlyTasks, type Spec } from '../spec/spec.ts';
+import type { WallMs } from '../time.ts';
 import { MINUTE_MS } from '../units.ts';
-import type { ClusterState } from './action.ts';
 
-/** The cluster, and its release record. That is null if there is none, and absent if it could not be read. */
-export interface ZoneFacts extends ClusterState {
+export interface ZoneFacts {
+  readonly spec: Spec;
+  /** When the spec or the size record last changed, whichever is later. */
+  readonly specChangedMs: WallMs;
+  /** The cluster's instances, including terminated ones that EC2 still lists. */
+  readonly nodes: readonly NodeView[];
+  readonly wallMs: WallMs;
+  /** The release record. It is null if there is none, and absent if it could not be read. */
   readonly release?: ReleaseRecord | null | undefined;
   /** The spec with all slots, if `spec` leaves out those that EC2 cannot fill. A zone's share follows from this one. */
   readonly wholeSpec?: Spec;
@@ -34,7 +40,7 @@ export interface Candidate {
   readonly dueMs: number;
 }
 
-/** How long to leave an update to the agents. Those that can read the spec start within a minute of its change. */
+/** How long to leave an update to node/release/rolling-update.ts. Agents that can read the spec start it within a minute of its change. */
 const AGENT_HEAD_START_MS = 3 * MINUTE_MS;
 /**
  * How long a node stays on-demand before the first attempt to return to spot. A higher value means fewer futile
@@ -42,7 +48,7 @@ const AGENT_HEAD_START_MS = 3 * MINUTE_MS;
  */
 export const ON_DEMAND_AT_LEAST_MS = 30 * MINUTE_MS;
 
-export const slotOf = ({ slotLaunch }: NodeView): number => slotLaunch?.slot ?? -1;
+export const slotOf = ({ slotLaunch }: Pick<NodeView, 'slotLaunch'>): number => slotLaunch?.slot ?? -1;
 /** The agents start with the lowest slot too, so both replace the same node. */
 const lowestSlotFirst = (a: NodeView, b: NodeView): number => slotOf(a) - slotOf(b);
 /** Ties are broken by the slot, so that the choice does not depend on the order of EC2's listing. */
@@ -53,7 +59,7 @@ const isInBase = (node: NodeView, spec: Spec): boolean => slotOf(node) < baseSlo
 const olderThan = (ageMs: number, nodes: readonly NodeView[], wallMs: number): Candidate[] =>
   nodes.map((node) => ({ node, dueMs: node.launchTimeMs + ageMs })).filter(({ dueMs }) => dueMs <= wallMs);
 
-/** The agents leave an avoided zone by themselves, unless they have failed. */
+/** Such a node launches its replacement without waiting for a turn, unless its agent has failed. */
 export function nodesInAvoidedZones({ spec, live, release, specChangedMs }: CandidateFacts): Candidate[] {
   const usable = zonesOf(provenSpec(spec, release ?? null).launch.pools);
   const avoided = live.filter(({ zone }) => release?.avoidedZones?.includes(zone) && !usable.includes(zone));
@@ -64,7 +70,7 @@ export function nodesInAvoidedZones({ spec, live, release, specChangedMs }: Cand
 
 /**
  * Agents that are too old to parse the spec of a newer Synkti release cannot update themselves. Agents of every release
- * drain as soon as a newer node serves in their slot, so the reconciler only has to launch that node.
+ * drain as soon as a newer node serves in their slot, so another caller only has to launch that node.
  */
 export function outdatedNodes({ spec, live, release = null, wallMs, specChangedMs }: CandidateFacts): Candidate[] {
   // A replacement would get the version that worked before, and so be just as outdated.
@@ -115,7 +121,7 @@ export function onDemandNodes(facts: CandidateFacts): Candidate[] {
 /**
  * The sizer exchanges an idle large node by giving up its slot, which would end the On-Demand base. For the base it
  * only lowers the size of the slot, and the node is replaced in place. A node must first reach some age, because in a
- * shortage its replacement can be just as large, and would be replaced in every run.
+ * shortage its replacement can be just as large, and would be replaced in every turn.
  */
 export function oversizedBaseNodes({ spec, live, wallMs }: CandidateFacts): Candidate[] {
   const base = live.filter((node) => isInBase(node, spec) && isLargerThanAsked(spec, slotOf(node), node));

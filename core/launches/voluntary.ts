@@ -1,5 +1,5 @@
 /**
- * The voluntary replacements that the reconciler starts. It launches one per run, or one batch that returns to spot. The
+ * The voluntary replacements. Each turn (turn.ts) launches one, or one batch that returns to spot. The
  * old node leaves by itself once its replacement serves. Each row of {@link REPLACEMENTS} names the nodes that it
  * wants to replace, and {@link planVoluntaryReplacement} applies the same checks to all rows.
  *
@@ -11,11 +11,20 @@ import { releaseState } from '../release/record.ts';
 import { surgeWithinLimits } from '../release/surge.ts';
 import { hasOnlyFailedVersion } from '../release/versions.ts';
 import { checkSafety, poolName, type SafetyView } from '../safety/check.ts';
+import { withAwaitedSlots } from '../scaling/empty-slots.ts';
 import { typesOfSlot } from '../sizes/node-sizes.ts';
-import { generationOf, inSlot, isHolder, isLeaving, isLiveNode, isReclaimed, nextSlotLaunch } from '../slots/nodes.ts';
+import {
+  bySlot,
+  generationOf,
+  inSlot,
+  isHolder,
+  isLeaving,
+  isLiveNode,
+  isReclaimed,
+  nextSlotLaunch,
+} from '../slots/nodes.ts';
 import { REPLACEMENT_REASONS, type ReplacementReason } from '../slots/replacement-reasons.ts';
-import { isPaused, type Spec } from '../spec/spec.ts';
-import type { ActionOfType } from './action.ts';
+import { isPaused, type Spec, slotsOf } from '../spec/spec.ts';
 import {
   agedNodes,
   type Candidate,
@@ -31,17 +40,17 @@ import {
   slotOf,
   type ZoneFacts,
 } from './candidates.ts';
-import { MAX_FILLS } from './fill.ts';
+import { type FillAction, MAX_FILLS } from './fill.ts';
 
 interface Replacement {
   readonly reason: ReplacementReason;
   /** Returns the nodes to replace, in order. */
   readonly candidates: (facts: CandidateFacts) => readonly Candidate[];
-  readonly launch: ActionOfType<'fill'>['kind'];
+  readonly launch: FillAction['kind'];
   readonly exemptFrom: readonly Check[];
   /** Whether nodes with long tasks that cannot move are passed over. Their replacement would run beside them for hours. */
   readonly waitsForTasks?: true;
-  /** Whether `maxSurgePercent` applies. The batches of an update are the agents' job. */
+  /** Whether `maxSurgePercent` applies. node/release/batch.ts has the batches of an update. */
   readonly surges?: true;
   /** Whether each size has a queue of its own, because EC2 can refuse one size for days. */
   readonly isBySize?: true;
@@ -58,7 +67,7 @@ const REPLACEMENTS: readonly Replacement[] = [
   },
   // This comes before the return, because its replacement can bring the slot back to spot capacity as well.
   { reason: 'update', candidates: outdatedNodes, launch: 'best-effort', exemptFrom: ['update', 'safety'] },
-  // So does this, because a return takes the launch of every run for as long as there is no spot capacity.
+  // So does this, because a return takes the launch of every turn for as long as there is no spot capacity.
   { reason: 'node-age', candidates: agedNodes, launch: 'renew', exemptFrom: [], waitsForTasks: true },
   { reason: 'new-ami', candidates: nodesWithOldImage, launch: 'renew', exemptFrom: [], waitsForTasks: true },
   // A return could only take a place that one of these nodes needs.
@@ -143,10 +152,41 @@ const blockedText = (reason: ReplacementReason, cause: string): string =>
 
 export interface VoluntaryPlan {
   /** The launches to attempt. */
-  readonly actions: readonly ActionOfType<'fill'>[];
+  readonly actions: readonly FillAction[];
   /** Why each kind of replacement that is due cannot start. */
   readonly blocked: Partial<Record<ReplacementReason, string>>;
 }
+
+/** How the working nodes fill the slots. */
+export interface Occupancy {
+  readonly emptySlots: readonly number[];
+  /** The spec without the slots that EC2 cannot fill. */
+  readonly awaited: Spec;
+  /** Whether each of its slots has a node. */
+  readonly isComplete: boolean;
+  readonly allSlotsServe: boolean;
+}
+
+export function occupancyOf(spec: Spec, working: readonly NodeView[]): Occupancy {
+  const nodesIn = bySlot(working);
+  const slots = [...slotsOf(spec)];
+  const emptySlots = slots.filter((slot) => nodesIn(slot).length === 0);
+  const serving = slots.filter((slot) => nodesIn(slot).some(({ phase }) => phase === 'serving')).length;
+  const awaited = withAwaitedSlots(spec, (slot) => nodesIn(slot).length > 0);
+  const isComplete = slots.length - emptySlots.length === awaited.desired;
+  return { emptySlots, awaited, isComplete, allSlotsServe: serving === awaited.desired };
+}
+
+/** Returns null while a slot is empty. */
+export const planIfComplete = (
+  cluster: ZoneFacts,
+  { awaited, isComplete, allSlotsServe }: Occupancy,
+): VoluntaryPlan | null =>
+  isComplete ? planVoluntaryReplacement({ ...cluster, spec: awaited, wholeSpec: cluster.spec }, allSlotsServe) : null;
+
+/** True if some row wants to replace this node. No check applies. */
+export const isCandidate = (instanceId: string, facts: CandidateFacts): boolean =>
+  REPLACEMENTS.some((row) => row.candidates(facts).some(({ node }) => node.instanceId === instanceId));
 
 /** The caller has checked that no slot is empty. */
 export function planVoluntaryReplacement(cluster: ZoneFacts, allSlotsServe: boolean): VoluntaryPlan {
@@ -165,7 +205,7 @@ export function planVoluntaryReplacement(cluster: ZoneFacts, allSlotsServe: bool
 }
 
 /** Returns the launches for the first of these nodes and for its batch. */
-function fillsOf([first, ...others]: readonly NodeView[], row: Replacement, facts: Facts): ActionOfType<'fill'>[] {
+function fillsOf([first, ...others]: readonly NodeView[], row: Replacement, facts: Facts): FillAction[] {
   if (!first?.slotLaunch) return [];
   const sizeOf = (node: NodeView): string => `${typesOfSlot(facts.spec, slotOf(node))?.at(-1)}`;
   const ofOtherSizes = row.isBySize ? others.filter((node) => sizeOf(node) !== sizeOf(first)) : [];
