@@ -36,7 +36,7 @@ const NO_TURN: TurnRecord = { slot: null, attempts: 0, failure: null };
 /** Keeps the record small. */
 const MAX_MESSAGE_LENGTH = 500;
 /** As long as the reconciler has for its launches. */
-const LAUNCHES_MS = 90 * SECOND_MS;
+const TURN_MS = 90 * SECOND_MS;
 
 const count = (field: Field): number => field.integer(0, Number.MAX_SAFE_INTEGER);
 const anyText = (field: Field): string => field.text(/^/, 'a text');
@@ -80,10 +80,11 @@ interface Look {
 export function* takeTurn(agent: Agent, cluster: Cluster): CloudScript<TurnResult> {
   const { spec } = cluster;
   const waitMs = spec.policy.reconcileMs;
+  // This counts from before the plan, so that a node which has hung does not act on an old one.
+  const untilMs = after((yield* now()).nowMs, TURN_MS);
   const look = yield* conditionalUpdate(() => lookAround(agent, cluster));
   if (look?.turn === undefined) return look ?? { waitMs };
   const { actions, nodes } = look.turn;
-  const untilMs = after((yield* now()).nowMs, LAUNCHES_MS);
   const filled = yield* fillInBatches(actions, spec, { untilMs, configRetryMs: 0, launchedBy: 'agent', agent, nodes });
   const { wallMs } = yield* now();
   yield* conditionalUpdate(() => recordOutcome(spec, filled, wallMs));

@@ -88,7 +88,7 @@ const REPLACEMENTS: readonly Replacement[] = [
     reason: 'zone-balance',
     candidates: nodesInFullestZone,
     launch: 'move',
-    exemptFrom: ['failure'],
+    exemptFrom: ['failure', 'retry'],
     waitsForTasks: true,
   },
 ];
@@ -97,7 +97,7 @@ interface Facts extends CandidateFacts {
   readonly allSlotsServe: boolean;
 }
 
-type Check = 'serving' | 'update' | 'pause' | 'blocked' | 'failure' | 'version' | 'safety';
+type Check = 'serving' | 'update' | 'pause' | 'blocked' | 'failure' | 'retry' | 'version' | 'safety';
 
 /** Each check returns why the replacement must not start, or null if it may. */
 const CHECKS: Readonly<Record<Check, (node: NodeView, row: Replacement, facts: Facts) => string | null>> = {
@@ -133,6 +133,12 @@ const CHECKS: Readonly<Record<Check, (node: NodeView, row: Replacement, facts: F
       (countsTrials || other.trial == null);
     const failed = inSlot(node.slotLaunch?.slot ?? -1, nodes).find(isFailure);
     return failed ? blockedText(reason, `the last replacement, ${failed.instanceId}, did not take over`) : null;
+  },
+  // A node that never works would otherwise run nearly all the time. The reconciler ends it within an interval.
+  retry: (node, row, { nodes, wallMs, ...facts }) => {
+    const { bootTimeoutMs, reconcileMs } = facts.spec.policy;
+    const recent = nodes.filter(({ launchTimeMs }) => wallMs - launchTimeMs < bootTimeoutMs + 2 * reconcileMs);
+    return CHECKS.failure(node, row, { ...facts, nodes: recent, wallMs });
   },
   // If the only version has failed, the next replacement would probably fail like the last, in whichever zone.
   version: (node, row, facts) =>
