@@ -73,7 +73,11 @@ export class LaunchChecks {
     // The next trial of a version goes to a zone in which it has not failed, even if only On-Demand is left there.
     const failed = TAG.trial in record.tags ? listedNodes(world).filter((node) => world.checks.wasHarmed(node)) : [];
     // Without an agent, the Spot attempts of a launch can be those of the reconciler's last run.
-    const gapMs = launchedBy === 'reconciler' && world.machines.length === 0 ? world.setup.reconcileMs : 0;
+    const isAlone = launchedBy === 'reconciler' && world.machines.length === 0;
+    // Those of a voluntary replacement can be of the last turn, and the reconciler stands in up to four intervals later.
+    const isVoluntary = node.isPlanned && world.live.some((old) => old !== node && old.slot === slot && old.isStaying);
+    const gapMs =
+      world.setup.reconcileMs * (isVoluntary && launchedBy === 'reconciler' ? 4 : Number(isVoluntary || isAlone));
     // While Spot is plentiful, the default limit of a zone costs no On-Demand node.
     const isLimited = (pool: PoolSpec): boolean =>
       (hasShare(world) || this.hasRefusedSpot) && world.checks.zoneShare.mayPassOver(pool, slot);

@@ -1,5 +1,7 @@
 /** No zone holds more Spot nodes than `capacity.maxZoneSpotPercent` or its default allows: see docs/design/zones.md. */
+
 import { TAG } from '@synkti/core/cloud/tags';
+import { NODE_TIMINGS } from '@synkti/core/node/timings';
 import type { PoolSpec } from '@synkti/core/spec/spec';
 import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
 import { type Node, names } from '../world/node.ts';
@@ -194,10 +196,14 @@ export class ZoneShareChecks {
     const world = this.#world;
     // A node also waits until another one runs its replicas.
     const hasReplicas = world.setup.singleton !== null || world.setup.replicas.length > 0;
+    // If several nodes are sick, their successors are canaries, and have a test.
+    const testMs =
+      world.live.filter(({ isIll }) => isIll).length > 1 ? 3 * NODE_TIMINGS[world.setup.preset].provingMs : 0;
+    const boundMs = STALE_MS + testMs;
     for (const old of world.live) {
       if (!old.isIll || !old.machine?.isSick || !old.machine.isResponsive || world.setup.health === 'none') continue;
       if (this.#successorOf(old) !== undefined && !hasImmovableTask(world, old) && !hasReplicas)
-        yield { check: 'No waste', text: `the sick ${old.name} waits for a probation`, boundMs: STALE_MS };
+        yield { check: 'No waste', text: `the sick ${old.name} waits for a probation`, boundMs };
     }
   }
 
