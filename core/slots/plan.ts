@@ -168,7 +168,9 @@ function afterOldClaim(state: Provisioning, spec: Spec, wallMs: WallMs): Provisi
   const { otherClaim, capacityType, searchingSinceMs } = state;
   const isOld = otherClaim !== null && wallMs - otherClaim.atMs >= CURRENT_MS;
   if (!isOld || capacityType !== null || searchingSinceMs !== null) return state;
-  const next = inNewCycle(resetAttempt(state), spec);
+  // Other slots no longer count the plan of such a claim, so its zones may be full by now.
+  const attempt = state.slotLaunch.attempt + Number(planFor(state.plan, state.slotLaunch)?.isSpot === true);
+  const next = inNewCycle(resetAttempt({ ...state, slotLaunch: { ...state.slotLaunch, attempt } }), spec);
   return next.slotLaunch.attempt === state.slotLaunch.attempt ? state : next;
 }
 
