@@ -16,7 +16,7 @@ import { isCurrent, isSameVersion, wantedRevision } from '../spec/revision.ts';
 import type { Spec } from '../spec/spec.ts';
 import { printable } from '../text/printable.ts';
 import type { WallMs } from '../time.ts';
-import { MINUTE_MS } from '../units.ts';
+import { HOUR_MS, MINUTE_MS } from '../units.ts';
 import {
   isOutdatedNode,
   type NamedVersion,
@@ -94,8 +94,9 @@ export function followDeployment(stored: WatchedDeployment | null, facts: Deploy
   const current = stack === null ? watched : { ...watched, awaitedUntilMs: stack.awaitedUntilMs };
   const result = findResult(current, facts);
   const deployment = result === null ? current : { ...current, state: result.state, specMs };
-  // A cluster whose stored state is lost has nothing new to report.
-  if (stored === null && stack === null && deployment.state === 'completed') return { deployment, events: [] };
+  // A cluster whose stored state is lost has nothing new to report. That of a first deployment may never have been written.
+  const isOld = spec.version > 1 || facts.wallMs - specMs > HOUR_MS;
+  if (stored === null && stack === null && isOld && deployment.state === 'completed') return { deployment, events: [] };
   const start = isNew
     ? [...(stored === null ? [] : missedResultEvents(stored, current, facts)), startedEvent(current)]
     : [];

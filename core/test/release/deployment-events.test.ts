@@ -48,13 +48,19 @@ function watcher() {
     known = deployment;
     return events.map(({ name, detail }): Record<string, unknown> => ({ name, ...detail }));
   };
-  expect(look({})).toEqual([]);
+  expect(look({ wallMs: minute(75) })).toEqual([]);
   return look;
 }
 
 const named = (spec: Spec) => ({ workloads: workloadsDigest(spec) });
 
 describe('the events of a deployment', () => {
+  it('report a first one whose state was never stored, but not the lost state of a later one', () => {
+    const facts = { spec: V1, nodes: nodesOf(V1), record: recordOf(V1), wallMs: minute(15), stack: null };
+    expect(followDeployment(null, facts).events.at(-1)?.name).toBe('DeploymentCompleted');
+    expect(followDeployment(null, { ...facts, spec: { ...V1, version: 2 } }).events).toEqual([]);
+  });
+
   it('report its start, and its end once the last node has the version', () => {
     const look = watcher();
     expect(look({ spec: V2 })).toMatchObject([
