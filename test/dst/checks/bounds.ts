@@ -43,8 +43,6 @@ export function boundsOf(setup: Setup) {
   const preparationMs = setup.preparations === 'hang' ? MAX_PREPARATION_WAIT_MS : setup.prepareMs;
   const keptMs = (setup.maxZoneSpotPercent ?? 100) === 100 ? 0 : probationMs(setup);
   const handoverMs = failedNodeMs + AGENT_GRACE_MS + preparationMs + keptMs + drainMs;
-  /** The reconciler stands in at its first run after two intervals, which count from an earlier run. */
-  const turnMs = (setup.turns === 'on' ? 1 : 4) * reconcileMs;
   const hasSizes =
     setup.scale === 'tasks' &&
     (new Set(setup.types.map((type) => sizeOf(type).vCpus)).size > 1 || setup.maxDiskGiB !== undefined);
@@ -69,9 +67,7 @@ export function boundsOf(setup: Setup) {
     /** Two nodes share a slot until the newer one has served or failed, and one of them has drained. */
     handoverMs,
     /** From the end of one voluntary replacement to the end of the next. */
-    replacementMs: node.specPollMs + turnMs + handoverMs + startMs,
-    /** Until the start of a voluntary replacement that is allowed. */
-    turnMs,
+    replacementMs: node.specPollMs + reconcileMs + handoverMs + startMs,
     /** The size follows the spec, the schedule, or the load. */
     resizeMs: node.specPollMs + reconcileMs + cooldownMs + setup.scaleOutMs + node.queueKnownMs,
     /** An idle node outlasts the cooldown, perhaps again under another deciding node, and then drains. */

@@ -46,6 +46,13 @@ export class ReconcilerChecks {
     if (setup.turns === 'off' || live.some(isHelpless)) this.#helplessMs = queue.nowMs;
   }
 
+  /** The reconciler stands in at its first run after two intervals, which count from an earlier run. */
+  get standInMs(): number {
+    const { queue, setup } = this.#world;
+    const longestMs = 4 * setup.reconcileMs;
+    return queue.nowMs - this.#helplessMs < longestMs ? longestMs : 0;
+  }
+
   /** The cluster makes one attempt in an interval, and the reconciler makes none while the agents work. */
   onTurn(by: string, { attempts }: TurnRecord): void {
     const { queue, setup, checks } = this.#world;

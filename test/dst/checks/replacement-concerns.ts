@@ -44,7 +44,10 @@ export function* replacementConcerns(situation: Situation): Iterable<Concern> {
   // These come first. An update that has failed is over, and holds nothing back.
   const earlier = [...causesOf(avoided), ...(world.verdict === 'failed' ? [] : ofUpdate)];
   // One replacement can wait for those of another kind.
-  const lasting = { progress: all.length, boundMs: bounds.replacementMs };
+  const { standInMs } = world.checks.reconciler;
+  // In a shortage, a renewal needs one turn for each Spot attempt, and one for On-Demand.
+  const turns = 1 + (world.spec.launch.onDemandAfter ?? 0);
+  const lasting = { progress: all.length, boundMs: bounds.replacementMs + turns * standInMs };
   const inTurn = { ...lasting, needsTurn: true } as const;
   if (avoided.length > 0)
     yield {
@@ -79,7 +82,7 @@ export function* replacementConcerns(situation: Situation): Iterable<Concern> {
     // The bound starts again until the youngest of them is due.
     yield { check: 'No waste', text, ...inTurn, progress: all.length + youngMs, causes };
     if (youngMs === 0 && all.length === onDemand.length && isSteady(world)) {
-      const boundMs = bounds.turnMs + 3 * MINUTE_MS;
+      const boundMs = Math.max(world.setup.reconcileMs, standInMs) + 3 * MINUTE_MS;
       yield { check: 'No waste', text: `the turns pass over ${names(onDemand)}`, boundMs, needsTurn: true };
     }
   }

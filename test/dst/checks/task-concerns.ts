@@ -266,7 +266,9 @@ function* limits(situation: Situation): Iterable<Concern> {
   // and those that come must each keep to the limits.
   const lacking = lackingSlots(world);
   const groups = [true, false].map((isKept) => staying.filter(({ slot }) => world.slots.has(slot) === isKept));
-  if ((lacking.length > 0 || isPausedNow(world)) && groups.every((nodes) => excessOf(nodes) === null)) {
+  // The successor of a sick node can serve while it is still being tested.
+  const isRepairing = world.live.some(({ slot, isIll, isStaying }) => isIll && isStaying && world.slots.has(slot));
+  if ((lacking.length > 0 || isRepairing || isPausedNow(world)) && groups.every((nodes) => excessOf(nodes) === null)) {
     const causes = [...pause(world), ...troubleIn(situation, lacking)];
     yield { check: 'No waste', text: `${text} in an exchange`, boundMs: bounds.handoverMs, causes };
   } else yield { check: 'No waste', text, boundMs: bounds.overLimitMs };

@@ -144,6 +144,8 @@ const ALL: readonly Op[] = [
   'readSize',
   'readRelease',
   'writeSize',
+  'readTurn',
+  'writeTurn',
   'countOpenTasks',
   'launch',
   'writeSlotRecord',
@@ -157,8 +159,6 @@ const OPS: Readonly<Record<Name, readonly Op[]>> = {
   Reconciler: [
     ...ALL,
     ...EVENT_OPS,
-    'readTurn',
-    'writeTurn',
     'hasImage',
     'deregisterTarget',
     'findTargets',
