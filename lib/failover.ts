@@ -72,8 +72,8 @@ export interface FailoverOptions {
    */
   readonly repair?: boolean;
   /**
-   * Interval at which the reconciler compares the spec with the running nodes. It limits the delay if an event is lost.
-   * The agents start at most one voluntary replacement, such as a return to Spot, in each interval.
+   * Interval of the reconciler's runs, and of voluntary replacements such as a return to Spot. It limits the delay if an
+   * event is lost.
    * Use one to five whole minutes. One minute costs a few cents more per month.
    *
    * @default - 5 minutes; one minute if `capacity.min` is 0 and `scaling` is `Scaling.sqs`, or if only a schedule
