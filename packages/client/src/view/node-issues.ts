@@ -52,6 +52,10 @@ export function findNodeIssues(row: NodeRow, spec: Spec): Issue[] {
     const cause = `The disk of ${fullDisk} is full. A new node helps until its disk fills too, so write less, or raise machine.rootVolumeSize.`;
     add('full-disk', `${place(row).replace(/,$/, '')}: ${cause}`, cause, output());
   }
+  if (node.launchDenied) {
+    const cause = `EC2 denies its launches (${node.launchDenied}), so replacements wait for a Lambda function.`;
+    add('launch-denied', `${place(row).replace(/,$/, '')}: ${cause} For the reason: ${logs}`, cause, logs);
+  }
   const looping = node.crashLoop ?? null;
   if (looping !== null) {
     const command = output(looping.split(' ')[0]);

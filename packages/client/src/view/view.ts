@@ -172,6 +172,7 @@ const ISSUE_LEVELS = {
   'stuck-boot': 'risk',
   'stuck-drain': 'risk',
   'launch-loop': 'risk',
+  'launch-denied': 'risk',
   'awaits-probes': 'waiting',
   'replacement-refused': 'risk',
   'missing-image': 'risk',
