@@ -294,7 +294,7 @@ describe('reconciler', () => {
     expect(removed).toEqual([left]);
   });
 
-  test('returns from on-demand to spot, one node at a time', async () => {
+  test('stands in for a return to spot after two intervals, one node at a time', async () => {
     world = await startWorld({}, { desired: 2, policy: policyOf({ bootTimeoutMs: 7_200_000 }) });
     await ask(stack('Create'));
     for (const { instanceId } of world.live()) await world.tag(instanceId, 'serving');
@@ -305,15 +305,22 @@ describe('reconciler', () => {
     await sweep({}, CONTEXT);
     expect(world.live().map(({ lifecycle }) => lifecycle)).toEqual(['on-demand', 'on-demand']);
     for (const { instanceId } of world.live()) await world.tag(instanceId, 'serving');
-    world.skewMs = 3_600_000;
-    await sweep({}, CONTEXT);
+    const sweepAt = async (...minutes: number[]) => {
+      for (const minute of minutes) {
+        world.skewMs = minute * 60_000;
+        await sweep({}, CONTEXT);
+      }
+    };
+    const spot = () => world.live().filter(({ lifecycle }) => lifecycle === 'spot');
+    await sweepAt(60, 65, 70);
     expect(world.live()).toHaveLength(2);
     world.cloud.setCapacity({ capacityType: 'spot' }, null);
-    await sweep({}, CONTEXT);
-    const spot = () => world.live().filter(({ lifecycle }) => lifecycle === 'spot');
+    await sweepAt(75);
+    expect(spot()).toHaveLength(0);
+    await sweepAt(80.1);
     expect(spot()).toHaveLength(1);
     // The old node has not left yet, so no second return starts.
-    await sweep({}, CONTEXT);
+    await sweepAt(85, 90, 95);
     expect(spot()).toHaveLength(1);
   });
 });

@@ -60,12 +60,13 @@ export const DASHBOARD = [
   ...['WaitingTasks', 'RunningTasks', 'OldestTaskWait', 'FailedTasks'],
 ];
 
-/** Metrics of a cluster with a fixed size and without a relay, except those for expired leases and denied launches. */
+/** Metrics of a cluster with a fixed size and without a relay, except those for expired leases and for agents that fail. */
 export const STANDING: readonly string[] = Object.keys(METRICS).filter(
   (name) =>
     ![
       'LeaseExpired',
       'NodeLaunchesDenied',
+      'StandIns',
       'DesiredSlots',
       'LoadPercent',
       'CrashLoops',
