@@ -168,9 +168,12 @@ function dueNodes(situation: Situation) {
   const nodes = machines.filter(({ node }) => world.slots.has(node.slot)).map(({ node }) => node);
   const hasOtherZone = spec.launch.pools.some(({ zone }) => !avoidedZones.includes(zone));
   const unpaused = isPausedNow(world) ? [] : nodes;
+  // The agents of 0.11.0 take no turns, so they need the reconciler.
+  const hasTurns = setup.functions === 'all' || machines.every(({ controller }) => controller.turn !== undefined);
+  const movable = hasTurns ? unpaused : [];
   // Nodes keep reaching their age, so only those count that have done so by the last command.
   const oldestLaunchMs = world.checks.disturbances.lastMs - (setup.maxNodeAgeMs ?? Number.POSITIVE_INFINITY);
-  const patches = world.verdict === 'proven' && !runsOnlyTasks(spec);
+  const patches = hasTurns && world.verdict === 'proven' && !runsOnlyTasks(spec);
   const lacksImage = (node: Node): boolean =>
     patches && !isOutdated(node) && node.record.tags[TAG.templateDigest] !== spec.launch.templateDigest;
   const hasSpot = (pool: PoolSpec): boolean => hasCapacity(world, pool, 'spot', world.live);
@@ -196,11 +199,11 @@ function dueNodes(situation: Situation) {
     outdated: unpaused.filter(isOutdated),
     avoided: hasOtherZone ? nodes.filter(isAvoided) : [],
     aged: unpaused.filter((node) => node.launchedMs <= oldestLaunchMs || lacksImage(node)),
-    onDemand: unpaused.filter(
+    onDemand: movable.filter(
       (node) => mayReturn(node) && !world.checks.onDemand.isKeptForTask(node) && !standsInForBase(world, node),
     ),
-    beyondShare: unpaused.filter((node) => isBeyondShare(world, node)),
-    crowded: zones.flatMap((inZone) => (inZone.length > fewest + 1 ? inZone : [])).filter((n) => unpaused.includes(n)),
+    beyondShare: movable.filter((node) => isBeyondShare(world, node)),
+    crowded: zones.flatMap((inZone) => (inZone.length > fewest + 1 ? inZone : [])).filter((n) => movable.includes(n)),
   };
 }
 
