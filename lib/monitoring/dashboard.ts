@@ -68,6 +68,7 @@ export function addDashboard(cluster: OwnCluster, watched: Watched, runbook: str
           fallback.actions({ label: 'all actions' }),
           fallback.sum('NodesLaunched', { label: 'nodes launched' }),
           fallback.sum('NodesTerminated', { label: 'nodes terminated' }),
+          fallback.sum('StandIns', { label: 'voluntary replacements' }),
         ]),
       ),
       [table(incidentsQuery(functions))],

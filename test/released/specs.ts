@@ -5,7 +5,7 @@ import { isDeepStrictEqual } from 'node:util';
  * The places at which the spec of an existing app may differ from that of the previous release. `*` is any index or name. The
  * changelog must describe each change that users notice.
  */
-const CHANGES: readonly string[] = [];
+const CHANGES: readonly string[] = ['policy.reconcileMs'];
 
 /** Each release has another agent, and so another boot script. */
 const DIGEST = 'launch.templateDigest';
