@@ -168,7 +168,7 @@ function afterOldClaim(state: Provisioning, spec: Spec, wallMs: WallMs): Provisi
   const { otherClaim, capacityType, searchingSinceMs } = state;
   const isOld = otherClaim !== null && wallMs - otherClaim.atMs >= CURRENT_MS;
   if (!isOld || capacityType !== null || searchingSinceMs !== null) return state;
-  // Other slots no longer count the plan of such a claim, so its zones may be full by now.
+  // Other slots ignore the plan of an old claim, so they may have filled its zones.
   const attempt = state.slotLaunch.attempt + Number(planFor(state.plan, state.slotLaunch)?.isSpot === true);
   const next = inNewCycle(resetAttempt({ ...state, slotLaunch: { ...state.slotLaunch, attempt } }), spec);
   return next.slotLaunch.attempt === state.slotLaunch.attempt ? state : next;

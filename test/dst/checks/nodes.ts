@@ -163,7 +163,10 @@ export class NodeChecks {
     // In a launch loop, the next node comes only after this one has ended, so there is none to wait for.
     if (leaving.cause === 'stop' && node.lastServedMs === null && machine.controller.failedStartsBefore > 0) return;
     // The same holds for a node that makes room in a full quota.
-    if (machine.controller.release.hasMadeRoom) return;
+    const { checks, deployments } = this.#world;
+    const wasRefused = checks.launches.hasRefusedSpot || checks.launches.hasRefusedOnDemand;
+    const mayGoFirst = node.lastIllMs !== null || deployments.some(({ deployment }) => deployment?.replacesInPlace);
+    if (wasRefused && mayGoFirst && machine.controller.release.hasMadeRoom) return;
     const reserveMs = 120_000 - planDrain(120_000, spec.policy, 0).stoppedBy;
     const { wallMs, nowMs } = machine.context();
     // A notice during a drain does not extend the time that the drain had.

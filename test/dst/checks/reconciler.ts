@@ -38,11 +38,13 @@ export class ReconcilerChecks {
 
   /** Runs after each command, and every ten seconds. */
   observe(): void {
-    const { live, setup, queue } = this.#world;
+    const { live, setup, queue, cloud } = this.#world;
     // The agents of 0.11.0 take no turns.
-    const isHelpless = ({ machine, runningMs }: Node): boolean =>
+    const isHelpless = ({ id, machine, runningMs }: Node): boolean =>
       runningMs !== null &&
-      (!machine?.isResponsive || machine.controller.turn === undefined || machine.controller.launchDenied !== null);
+      (!machine?.isResponsive ||
+        machine.controller.turn === undefined ||
+        (cloud.deniedAgents.has(id) && machine.controller.launchDenied !== null));
     if (setup.turns === 'off' || live.some(isHelpless)) this.#helplessMs = queue.nowMs;
   }
 

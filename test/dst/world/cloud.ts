@@ -59,6 +59,8 @@ export class Cloud {
   readonly launchers = new Map<string, string>();
   /** The launches that agents make in their turns. */
   readonly inTurns = new WeakSet<object>();
+  /** The agents whose policy lacked a permission for a launch. */
+  readonly deniedAgents = new Set<string>();
   /** The services that refuse all calls. */
   readonly outages = new Set<Service>();
   /** The digests of the templates whose machine image does not exist. */
@@ -155,7 +157,7 @@ export class Cloud {
       case 'launch': {
         if (call.request.tags.some(([key, value]) => key === TAG.templateDigest && this.missingImages.has(value)))
           throw new AwsError('InvalidAMIID.NotFound', 'The image does not exist');
-        const launchDenial = by.startsWith('i-') ? this.#launchDenial(call.request) : null;
+        const launchDenial = by.startsWith('i-') ? this.#launchDenial(call.request, by) : null;
         const caller = { role: 'node', session: by, ...(launchDenial && { launchDenial }) };
         const response = createFleet(ec2, fleetRequestOf(call.request), ctx, caller);
         const [id] = response.Instances.flatMap(({ InstanceIds }) => InstanceIds ?? []);
@@ -327,7 +329,7 @@ export class Cloud {
   }
 
   /** @throws AwsError if EC2 would reject the whole call */
-  #launchDenial(request: LaunchRequest): AwsError | null {
+  #launchDenial(request: LaunchRequest, by: string): AwsError | null {
     if (this.rights === null) return null;
     const { behavior } = this.ec2.options;
     const { capacityType } = request;
@@ -336,6 +338,7 @@ export class Cloud {
     }
     const missing = this.#denials.get(capacityType) ?? null;
     if (missing === null) return null;
+    this.deniedAgents.add(by);
     const denial = new AwsError('UnauthorizedOperation', `Not authorized to perform: ${missing.action}`, 403);
     if (missing.action === 'ec2:CreateFleet' || behavior.fleetLaunchDenial === 'error') throw denial;
     return denial;
