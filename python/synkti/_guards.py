@@ -13,7 +13,8 @@ import sys
 from pathlib import Path
 from typing import NamedTuple
 
-_RANK_VARIABLES = ("RANK", "LOCAL_RANK", "OMPI_COMM_WORLD_RANK", "PMIX_RANK", "PMI_RANK")
+from ._ranks import rank
+
 # The limits of resident memory with which agent/tasks/program/command-marks.ts marks a command start here.
 _MIN_COMMAND_MARK = 1 << 40
 _MAX_PIPELINE = 8
@@ -58,7 +59,7 @@ def claim(folder: Path, kind: str) -> bool:
     """Returns false if another process of this execution has loaded this kind of state, unless it was another rank."""
     restart = os.environ.get("TORCHELASTIC_RESTART_COUNT", "0")
     try:
-        (folder / f"loaded-{kind}-{_rank()}-{restart}").touch(exist_ok=False)
+        (folder / f"loaded-{kind}-{rank() or 0}-{restart}").touch(exist_ok=False)
     except FileExistsError:
         return False
     return True
@@ -81,13 +82,6 @@ def turn_of_loop() -> str | None:
         if re.search(rf"\bfor \w+ in (?:(?![;\n]\s*done\b).)*\b{name}\b", text, re.DOTALL):
             return hashlib.sha256(ascii(sys.argv).encode()).hexdigest()[:16]
     return None
-
-
-def _rank() -> str:
-    distributed = sys.modules.get("torch.distributed")
-    if distributed is not None and distributed.is_available() and distributed.is_initialized():
-        return str(distributed.get_rank())
-    return next((os.environ[name] for name in _RANK_VARIABLES if name in os.environ), "0")
 
 
 def resume_output(marker_folder: Path, has_key: bool) -> None:

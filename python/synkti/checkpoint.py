@@ -17,13 +17,18 @@ import shutil
 import sys
 import tempfile
 import warnings
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import IO, Any, NoReturn
 
-from . import _guards, _snapshots, _writers
+from . import _due, _guards, _snapshots, _values, _writers
+from ._batches import Batches as Batches
+from ._generators import GLOBAL
 
-__all__ = ["load", "load_folder", "save", "save_folder"]
+__all__ = ["Batches", "due", "generators", "load", "load_folder", "save", "save_folder"]
+
+generators: Any = GLOBAL
+"""Put this into the value for `load` and `save` to restore the global generators of Python, NumPy, and PyTorch."""
 
 # Checkpoints contain these names, so they never change.
 _STATE = "state.pickle"
@@ -32,23 +37,24 @@ _DRAFT = ".synkti-draft-"
 # If the checkpoint directory has this name, a save takes in the working directory around it.
 _PRIVATE = ".synkti-checkpoint"
 
-# The functions that write and read a state. A call of an Executor gets other ones, because its classes have no module on
-# the node.
-_dump: Callable[[Any, IO[bytes]], None] = pickle.dump
-_load: Callable[[IO[bytes]], Any] = pickle.load
 # This is false in a call of an Executor, whose exception reaches the caller as the outcome of its task.
 _fails_task = True
 _has_warned = False
 _computations = {_STATE: _guards.Computation(), _FOLDER: _guards.Computation()}
 # The kinds of state that this process has warned about.
 _noted: set[str] = set()
+# This exists once the process has asked whether a save is due.
+_listener: _due.Listener | None = None
 
 
 def load(default: Any = None, *, key: object = None) -> Any:
     """Returns the value that this task last saved, or `default` if it has not saved one yet.
 
+    Models, optimizers, other objects with `state_dict`, tensors, and random generators in `default` are restored in
+    place, and the result has those same objects. It raises `RuntimeError` if the saved state does not fit them.
+
     With `synkti run`, the task's files are as they were at that save, unless you have limited the checkpoint to one
-    directory. Your script's global variables and random generators are not restored.
+    directory. Your script's global variables are not restored.
 
     It raises `RuntimeError` if a second computation of the task loads the state without a key, or if the shell's `>`
     or a pipe would lose lines of a file of results whenever the task resumes.
@@ -62,10 +68,13 @@ def load(default: Any = None, *, key: object = None) -> Any:
     if path is not None and _writers.is_foreign(path):
         path = None
     _check_load(_STATE, key, path, "load(default, key=fold) and save(value, key=fold)")
-    if path is None:
+    if directory is None:
         return default
-    with path.open("rb") as file:
-        return _load(file)
+    try:
+        return _value(directory, key).load(default, is_saved=path is not None, has_key=key is not None)
+    except _values.Misfit as error:
+        problem = str(error)
+    _fail(problem)
 
 
 def save(value: Any, *, key: object = None) -> None:
@@ -77,16 +86,30 @@ def save(value: Any, *, key: object = None) -> None:
     writes afterwards is in that snapshot. If saves are frequent, the node skips some, so that waiting costs at most 10% of
     the program's time plus two seconds. It uploads the latest snapshot periodically, and at an interruption or a failure.
     """
-    directory, name = _directory(), _name(_STATE, key)
+    directory = _directory()
     if directory is None:
+        _name(_STATE, key)
         _warn_once(stacklevel=3)
     else:
-        with _replacing(directory / name) as file:
-            _dump(value, file)
-            file.write(_record(_STATE, key))
-        _snapshot(directory)
+        with _answering():
+            _value(directory, key).save(value, _facts(_STATE, key), _draft_prefix())
+            _snapshot(directory)
     if key is None:
         _computations[_STATE].has_saved = True
+
+
+def due() -> bool:
+    """Returns `True` if it is time to call `save`, and takes microseconds. Outside a task, it returns `False`.
+
+    That is so when the checkpoint interval has passed, and when the task is about to be interrupted or stopped. The node
+    then waits for the save, and never skips it. Ranks get the same answer to their n-th call.
+    """
+    global _listener
+    if _listener is None:
+        if _directory() is None or _guards.is_onlooker():
+            return False
+        _listener = _due.Listener(_marker().parent)
+    return _listener.is_due()
 
 
 def load_folder(*, key: object = None) -> Path | None:
@@ -95,11 +118,7 @@ def load_folder(*, key: object = None) -> Path | None:
     The result is also `None` if the folder came through `--results-from`, and another program saved it. The next
     `save_folder` with the same key deletes the folder.
     """
-    directory, name = _directory(), _name(_FOLDER, key)
-    numbers = [] if directory is None else _numbers(directory, name)
-    path = directory / f"{name}{max(numbers)}" if directory and numbers else None
-    if path is not None and _writers.is_foreign(path.with_name(_record_name(name))):
-        path = None
+    path, name = _last_folder(key), _name(_FOLDER, key)
     record = path and path.with_name(_record_name(name))
     _check_load(_FOLDER, key, record, "load_folder(key=fold) and save_folder(key=fold)")
     return path
@@ -114,23 +133,40 @@ def save_folder(*, key: object = None) -> Iterator[Path]:
     directory, name = _directory(), _name(_FOLDER, key)
     if directory is None:
         _warn_once(stacklevel=4)
-    draft = Path(tempfile.mkdtemp(prefix=_draft_prefix(), dir=directory))
-    try:
+    with _answering(), tempfile.TemporaryDirectory(prefix=_draft_prefix(), dir=directory) as made:
+        draft = Path(made)
         yield draft
         if directory is not None:
             earlier = _numbers(directory, name)
             draft.rename(directory / f"{name}{max(earlier, default=0) + 1}")
             for number in earlier:
                 shutil.rmtree(directory / f"{name}{number}")
-            record = _record(_FOLDER, key)
+            record = _writers.record(_facts(_FOLDER, key))
             if record:
                 with _replacing(directory / _record_name(name)) as file:
                     file.write(pickle.dumps(None) + record)
             _snapshot(directory)
         if key is None:
             _computations[_FOLDER].has_saved = True
-    finally:
-        shutil.rmtree(draft, ignore_errors=True)
+
+
+def _last_folder(key: object) -> Path | None:
+    directory, name = _directory(), _name(_FOLDER, key)
+    numbers = [] if directory is None else _numbers(directory, name)
+    if directory is None or not numbers or _writers.is_foreign(directory / _record_name(name)):
+        return None
+    return directory / f"{name}{max(numbers)}"
+
+
+def _answering() -> contextlib.AbstractContextManager[None]:
+    return contextlib.nullcontext() if _listener is None else _listener.saving()
+
+
+def _value(directory: Path, key: object) -> _values.SavedValue:
+    name = _name(_STATE, key)
+    return _values.named(
+        directory / name, _marker().parent, lambda rank: directory / _name(_STATE, ("synkti.rank", name, rank))
+    )
 
 
 def _name(kind: str, key: object) -> str:
@@ -193,7 +229,11 @@ def _check_load(kind: str, key: object, record: Path | None, keyed_form: str) ->
     if computation.is_repeated((caller.f_code, caller.f_lasti), facts.get("loads")):
         problem = "synkti.checkpoint was loaded a second time without a key"
         if directory is not None:
-            _fail(f"{problem}, so one computation could get the state of another. {advice}")
+            _fail(
+                f"{problem}, so one computation could get the state of another. {advice} "
+                "If this load only reads what the program has just saved, use that value in its place. To finish without "
+                f"repeating the saved work, then add --continue {_continued_id()} to your command."
+            )
         if kind not in _noted:
             _noted.add(kind)
             print(f"synkti: {problem}. In a task, that is an error.\n  {advice}", file=sys.stderr, flush=True)
@@ -201,6 +241,12 @@ def _check_load(kind: str, key: object, record: Path | None, keyed_form: str) ->
         _fail(f"Another process of this task has already loaded synkti.checkpoint without a key. {advice}")
     elif "turn" in facts and _guards.turn_of_loop() not in (None, facts["turn"]):
         _fail(f"Another turn of the shell's loop has saved synkti.checkpoint without a key. {advice}")
+
+
+def _continued_id() -> str:
+    """A sweep is continued as a whole."""
+    task, index = os.environ["SYNKTI_TASK_ID"], os.environ.get("SYNKTI_ARRAY_INDEX")
+    return task if index is None else task.rpartition("-")[0]
 
 
 def _check_output(directory: Path, facts: dict[str, Any]) -> None:
@@ -231,8 +277,8 @@ def _output(directory: Path) -> _guards.Redirection | None:
     return _guards.redirection(directory.parent if directory.name == _PRIVATE else directory)
 
 
-def _record(kind: str, key: object) -> bytes:
-    """Returns the bytes that follow a state: what a later load has to know about this process."""
+def _facts(kind: str, key: object) -> dict[str, Any]:
+    """Returns what a later load has to know about this process."""
     directory = _directory()
     facts: dict[str, Any] = {}
     if key is None and _computations[kind].callers:
@@ -242,7 +288,7 @@ def _record(kind: str, key: object) -> bytes:
     output = directory and _output(directory)
     if output and output[0].exists():
         facts.update(output=(output[0].name, output[0].stat().st_size), task=os.environ["SYNKTI_TASK_ID"])
-    return _writers.record(facts)
+    return facts
 
 
 def _fail(problem: str) -> NoReturn:
@@ -254,7 +300,9 @@ def _fail(problem: str) -> NoReturn:
 
 def _forget_loads() -> None:
     """A forked child that loads a state is a computation of its own."""
+    global _listener
     _computations.update({kind: _guards.Computation() for kind in _computations})
+    _listener = None
 
 
 if hasattr(os, "register_at_fork"):

@@ -9,6 +9,7 @@ import time
 from pathlib import Path
 
 import pytest
+from synkti import _values, checkpoint
 from synkti._command import node_command
 
 # Git can need the settings in the real home folder, such as safe.directory.
@@ -45,6 +46,22 @@ def project(tmp_path, monkeypatch):
     folder.mkdir()
     monkeypatch.chdir(folder)
     return folder
+
+
+@pytest.fixture
+def restart(project, tmp_path, monkeypatch):
+    """Makes this process a task, and returns a function that begins its next execution."""
+
+    def restart():
+        monkeypatch.setenv("SYNKTI_CHECKPOINT_MARKER", f"{tempfile.mkdtemp(dir=tmp_path)}/marker")
+        monkeypatch.setattr(_values, "_loaded", {})
+        checkpoint._forget_loads()
+
+    monkeypatch.setenv("SYNKTI_TASK_ID", "fit")
+    monkeypatch.setenv("SYNKTI_CHECKPOINT_DIR", str(project))
+    restart()
+    yield restart
+    checkpoint._forget_loads()
 
 
 @pytest.fixture

@@ -270,6 +270,6 @@ def test_a_checkpoint_of_plain_cloudpickle_gets_the_globals_of_the_call(run):
         saved, RATE = cloudpickle.dumps(Tank()), 2
         script = synkti._calls.script.Script("/absent", "/absent")
         script.namespaces[1] = globals()
-        print(script.load_state(io.BytesIO(saved)).rate(), RATE)
+        print(script.state_loader(io.BytesIO(saved)).load().rate(), RATE)
     """
     assert run(script) == "2 2"

@@ -14,6 +14,7 @@ import { closeSync, type FSWatcher, lstatSync, openSync, watch, writeSync } from
 import { join } from 'node:path';
 import { NO_SAVES, patienceMs, withSnapshot } from '@synkti/core/tasks/save-budget';
 import { SECOND_MS } from '@synkti/core/units';
+import { DueRounds } from './due.ts';
 import { type Marker, readTaskFile } from './marker.ts';
 
 /** Takes a snapshot, and keeps it if `isAwaited` is still true afterwards. */
@@ -30,6 +31,7 @@ const LATENCY_MS = 1;
 const LATENCY_SHARE = 0.05;
 
 export class SaveRequests {
+  readonly due: DueRounds;
   readonly #folder: string;
   readonly #offer: number;
   readonly #startedMs = performance.now();
@@ -43,9 +45,10 @@ export class SaveRequests {
   #timer: NodeJS.Timeout | undefined;
 
   /** None of the task's processes may be running yet. */
-  constructor(markerFolder: string) {
+  constructor(markerFolder: string, intervalMs: number | null = null) {
     this.#folder = markerFolder;
     this.#offer = openSync(join(markerFolder, 'offer'), 'wx', 0o644);
+    this.due = new DueRounds(markerFolder, intervalMs, () => this.#writeOffer());
     this.#writeOffer();
   }
 
@@ -72,13 +75,15 @@ export class SaveRequests {
       // The machine has run out of file watches, so only the timer finds a request.
     }
     this.#timer = setInterval(check, POLL_MS).unref();
+    this.due.restartInterval();
     check();
   }
 
-  /** From now on, each save gets a snapshot. Call this before the program is told to save or to stop. */
+  /** Makes a save due, and gives each further one a snapshot. Call this before the program is told to save or to stop. */
   urge(): void {
+    if (this.#isUrgent) return;
     this.#isUrgent = true;
-    this.#writeOffer();
+    this.due.open();
   }
 
   /** Waits for the snapshot that is being taken. Repeated calls do nothing more. */
@@ -88,6 +93,7 @@ export class SaveRequests {
     this.#watcher?.close();
     clearInterval(this.#timer);
     await this.#serving;
+    await this.due.close();
   }
 
   async #answerAll(take: TakeSnapshot): Promise<void> {
@@ -119,7 +125,11 @@ export class SaveRequests {
 
   #writeOffer(): void {
     if (this.#isClosed) return;
-    this.#patienceMs = patienceMs(this.#costs, performance.now() - this.#startedMs, this.#isUrgent);
+    this.#patienceMs = patienceMs(
+      this.#costs,
+      performance.now() - this.#startedMs,
+      this.#isUrgent || this.due.isAwaited,
+    );
     try {
       writeSync(this.#offer, `${this.#turn} ${this.#patienceMs}`.padEnd(OFFER_BYTES), 0);
     } catch {

@@ -143,6 +143,8 @@ export class Execution {
     this.#isNotified = true;
     this.#saveRequests?.urge();
     void program?.commands?.onTaskStopping();
+    // A program can end as soon as it has saved, and is then no longer a listener.
+    const isHeard = this.#saveRequests?.due.hasListener === true;
     const request = { task, deadlineMs, signal: this.#abortController.signal };
     const unanswered = await notifyProgram(program, method, request).catch((error) => ({
       reason: messageOf(error),
@@ -150,7 +152,7 @@ export class Execution {
     }));
     const names = program?.notifiedNames() ?? [];
     if (unanswered === null && names.length > 0) onEvent({ type: 'task-signaled', task, fencingToken, names });
-    if (unanswered === null) return;
+    if (unanswered === null || isHeard) return;
     const { reason, mayHaveArrived } = unanswered;
     if (!mayHaveArrived) this.#isNotified = false;
     log('warn', 'task-not-notified', { task, fencingToken, by: method.by, why: reason });
@@ -159,11 +161,18 @@ export class Execution {
 
   /** Stops the program and kills it after the timeout. If no program is running, it cancels the preparation. */
   stop(timeoutMs: number, suspends = false): void {
+    const [program, due, startMs] = [this.#program, this.#saveRequests?.due, performance.now()];
+    const isFirstWord = !this.#wasStopped;
     this.#stopTimeoutMs = Math.min(this.#stopTimeoutMs, timeoutMs);
     this.#saveRequests?.urge();
-    void this.#program?.commands?.onTaskStopping();
-    if (this.#program === null) this.#abortController.abort();
-    else this.#program.stop(this.#stopTimeoutMs, suspends);
+    void program?.commands?.onTaskStopping();
+    if (program === null) this.#abortController.abort();
+    // SIGTERM would end a program that has no handler before it has asked whether a save is due.
+    else if (isFirstWord && due?.isAwaited)
+      void due
+        .awaitSave(timeoutMs)
+        .then(() => this.#program?.stop(Math.max(0, timeoutMs - (performance.now() - startMs))));
+    else program.stop(this.#stopTimeoutMs, suspends);
   }
 
   async save(seq: number, deadlineMs: number): Promise<SaveResult> {
@@ -322,7 +331,7 @@ export class Execution {
     if (signal.aborted) throw new Error('the task was stopped before its start');
     // This must precede the handover of the folders to the task.
     if (spec.checkpoint !== null && !spec.checkpoint.isUnsaved)
-      this.#saveRequests = new SaveRequests(folders.markerFolder);
+      this.#saveRequests = new SaveRequests(folders.markerFolder, spec.checkpoint.intervalMs);
     const initial = await this.#workFolder.handOver(user);
     this.#freeBytesAtStart = (await readDiskSpace(folders.root)).freeBytes;
     const started = await startProgram(
@@ -417,7 +426,9 @@ export class Execution {
     this.#versionTimer = setInterval(() => void this.#checkVersions(), VERSION_CHECK_MS).unref();
     requests.serve(async (request, isAwaited) => {
       if (await checkpoints.takeAwaited(request, isAwaited))
-        onEvent({ type: 'task-marked', task, fencingToken, progress: null });
+        void requests.due
+          .afterSnapshot()
+          .then(() => onEvent({ type: 'task-marked', task, fencingToken, progress: null }));
     });
   }
 

@@ -71,7 +71,7 @@ class Children:
             if not self._is_current:
                 definitions = {name: one for name, one in vars(self._script.module).items() if callable(one)}
                 with tempfile.NamedTemporaryFile(dir=self._folder, prefix=".synkti-script-", delete=False) as file:
-                    self._script.dump_state(definitions, file)
+                    self._script.state_pickler(file).dump(definitions)
                 # A pool can outlast a call, so the path stays the same.
                 self._path = self._path or f"{file.name}.pickle"
                 os.replace(file.name, self._path)

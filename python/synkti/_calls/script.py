@@ -184,14 +184,11 @@ class Script(ScriptVariables):
         """Returns a digest that shows changes of a value within this process, or None if it cannot be pickled."""
         return survey(self, value, with_code).digest
 
-    def dump_state(self, value: Any, file: IO[bytes]) -> None:
-        StatePickler(file, self).dump(value)
+    def state_pickler(self, file: IO[bytes]) -> StatePickler:
+        return StatePickler(file, self)
 
-    def load_state(self, file: IO[bytes]) -> Any:
-        loader = _StateLoader(file, self)
-        value = loader.load()
-        loader.memo.clear()
-        return value
+    def state_loader(self, file: IO[bytes]) -> pickle.Unpickler:
+        return _StateLoader(file, self)
 
 
 def _extent(value: Any) -> object:

@@ -27,7 +27,7 @@ from typing import IO, Any
 
 import cloudpickle
 
-from .. import checkpoint
+from .. import _state, checkpoint
 from .children import Children
 from .copies import ItemArguments
 from .formats import ATOMS, Kind, ListedCall, Segment, Wave, callers_class, record_bytes
@@ -97,7 +97,7 @@ class Worker:
         faulthandler.enable()
         sys.path[:0] = [os.path.abspath(path) for path in self._wave["paths"]]
         sys.modules["__main__"] = self._script.module
-        checkpoint._dump, checkpoint._load = self._script.dump_state, self._script.load_state
+        _state.new_pickler, _state.new_unpickler = self._script.state_pickler, self._script.state_loader
         checkpoint._fails_task = False
         self._print_warning, warnings.showwarning = warnings.showwarning, self._show_warning
         if not self._wave["has_checkpoints"]:

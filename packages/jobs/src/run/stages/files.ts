@@ -1,7 +1,7 @@
 /** The stage of a plan that writes the files which `run` adds to the user's: see core/tasks/queue/files/run-layout.ts. */
 import type { ZipEntry } from '@synkti/aws/zip';
 import { CHOICES, OWN_FOLDER, STDIN } from '@synkti/core/tasks/queue/files/run-layout';
-import { embeddedFile } from '@synkti/embedded';
+import { EMBEDDED_NAMES, embeddedFile } from '@synkti/embedded';
 import { digestOf } from '../../tasks/data/local-data.ts';
 import { projectScript } from '../project-script.ts';
 import { tableAt } from '../tables.ts';
@@ -24,6 +24,8 @@ export function addedFiles(draft: Draft): ZipEntry[] {
       ...packages.files,
       ...draft.results.files,
       ...inFolder('lib', { ...libraryFiles(), ...program.files, ...request.files }),
+      'lib/sitecustomize.py': embeddedFile('run-sitecustomize.py'),
+      'lib/_synkti_determinism.py': embeddedFile('run-determinism.py'),
       'start.sh': embeddedFile('run-start.sh'),
       'project.sh': projectScript(inputs.project, packages, start),
     }),
@@ -40,9 +42,9 @@ const inFolder = (folder: string, files: FileContents): FileContents =>
 /** Returns the files of the module `synkti` that each task can import. */
 const libraryFiles = (): FileContents =>
   Object.fromEntries(
-    (['__init__', '_errors', '_guards', '_report', '_snapshots', '_writers', 'checkpoint'] as const).map((name) => [
-      `synkti/${name}.py`,
-      embeddedFile(`synkti-${name}.py`),
+    EMBEDDED_NAMES.filter((name) => name.startsWith('synkti-')).map((name) => [
+      name.replace('-', '/'),
+      embeddedFile(name),
     ]),
   );
 

@@ -1,0 +1,90 @@
+"""Reads and sets the states of random generators. It imports no library that the program has not imported."""
+
+from __future__ import annotations
+
+import importlib
+import random
+import sys
+from typing import Any
+
+
+class GlobalGenerators:
+    """Stands for the global generators of Python, NumPy, and PyTorch, including those of CUDA."""
+
+    def __repr__(self) -> str:
+        return "synkti.checkpoint.generators"
+
+    def __reduce__(self) -> str:
+        return "GLOBAL"
+
+
+GLOBAL = GlobalGenerators()
+
+_CLASSES = (
+    ("random", "Random"),
+    ("numpy.random", "Generator"),
+    ("numpy.random", "RandomState"),
+    ("numpy.random", "BitGenerator"),
+    ("torch", "Generator"),
+)
+
+
+def classes() -> tuple[type, ...]:
+    """Returns the classes of generators that the program can have used."""
+    return (GlobalGenerators, *(getattr(sys.modules[one], name) for one, name in _CLASSES if one in sys.modules))
+
+
+def of_loader(loader: Any) -> list[Any]:
+    """Returns the generators that were given to a data loader or its samplers."""
+    batch_sampler = getattr(loader, "batch_sampler", None)
+    owners: list[Any] = [
+        loader,
+        getattr(loader, "sampler", None),
+        batch_sampler,
+        getattr(batch_sampler, "sampler", None),
+    ]
+    return [one.generator for one in owners if isinstance(getattr(one, "generator", None), classes())]
+
+
+def state_of(generator: Any) -> Any:
+    """Returns a generator's state, in a form without tensors."""
+    if generator is GLOBAL:
+        return {name: state_of(one) for name, one in _global_ones().items()}
+    if isinstance(generator, random.Random):
+        return generator.getstate()
+    if hasattr(generator, "manual_seed"):
+        return bytes(generator.get_state().tolist())
+    # Unlike the attribute `state`, this also has what `spawn` depends on.
+    return getattr(generator, "bit_generator", generator).__reduce__()[2]
+
+
+def restore(generator: Any, state: Any) -> None:
+    if generator is GLOBAL:
+        for name in {"numpy.random", "torch"}.intersection(state):
+            importlib.import_module(name)
+        # CUDA applies an earlier seed when it starts, which would replace the restored state.
+        if "cuda:0" in state and sys.modules["torch"].cuda.is_available():
+            sys.modules["torch"].cuda.init()
+        for name, one in _global_ones().items():
+            if name in state:
+                restore(one, state[name])
+    elif isinstance(generator, random.Random):
+        generator.setstate(state)
+    elif hasattr(generator, "manual_seed"):
+        torch = sys.modules["torch"]
+        generator.set_state(torch.frombuffer(bytearray(state), dtype=torch.uint8))
+    else:
+        getattr(generator, "bit_generator", generator).__setstate__(state)
+
+
+def _global_ones() -> dict[str, Any]:
+    # The functions of these modules are methods of their global generator.
+    found: dict[str, Any] = {
+        name: sys.modules[name].shuffle.__self__ for name in ("random", "numpy.random") if name in sys.modules
+    }
+    torch = sys.modules.get("torch")
+    if torch is not None:
+        found["torch"] = torch.default_generator
+        # The list is empty until the program has used CUDA.
+        found.update({f"cuda:{index}": one for index, one in enumerate(torch.cuda.default_generators)})
+    return found
