@@ -75,6 +75,8 @@ it('passes what a program has put into the checkpoint folder only to that progra
   const code = 'import os\nos.chdir(os.environ["SYNKTI_CHECKPOINT_DIR"]); print(os.listdir()); open("state", "w")';
   lab.write({ 'env.sh': '#!/bin/sh\nexec "$@"', 'a.py': code, 'b.py': code });
   await run('one', './env.sh', 'python3', 'a.py');
-  expect((await run('two', '--results-from', 'one', './env.sh', 'python3', '-m', 'a')).out).toBe("['state']\n");
+  expect(
+    (await run('two', '--results-from', 'one', '--without', 'state-check', './env.sh', 'python3', '-m', 'a')).out,
+  ).toBe("['state']\n");
   expect((await run('three', '--results-from', 'one', './env.sh', 'python3', 'b.py')).out).toBe('[]\n');
 });

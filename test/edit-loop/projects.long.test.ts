@@ -197,7 +197,18 @@ describe('--results-from', () => {
       lab.write({ 'a.py': code, 'b.py': code });
       await run('one', 'a.py');
       // The retry must find the task's own save.
-      const same = await run('two', ...flags, '--results-from', 'one', '--retries', '1', 'a.py', '1');
+      const same = await run(
+        'two',
+        ...flags,
+        '--results-from',
+        'one',
+        '--retries',
+        '1',
+        '--without',
+        'state-check',
+        'a.py',
+        '1',
+      );
       expect([same.out, same.said]).toEqual([
         '1\n2\n',
         expect.stringContaining('starts from the state that one has saved'),

@@ -9,6 +9,8 @@ c.save(n + 1)
 with c.save_folder() as draft: (draft / "n").write_text(str(n + 1))
 `;
 
+const TAKE = ['--without', 'state-check'];
+
 let lab: Lab;
 beforeEach(async () => {
   for (const name of ['VIRTUAL_ENV', 'CONDA_PREFIX', 'PYTHONPATH']) vi.stubEnv(name, undefined);
@@ -33,13 +35,13 @@ it.each([[[]], [['--checkpoint', '.']]])('passes a state only to the script that
   await run('one', ...flags, 'sh', 'run.sh', 'a');
   expect((await run('two', ...flags, '--results-from', 'one', 'sh', 'run.sh', 'a')).out).toBe('1 1\n');
   // Within one task, a second program needs a key.
-  const other = await run('three', ...flags, '--results-from', 'two', 'sh', 'run.sh', 'b', 'a');
+  const other = await run('three', ...flags, '--results-from', 'two', ...TAKE, 'sh', 'run.sh', 'b', 'a');
   expect([other.out, other.said]).toEqual(['0 0\n', expect.stringMatching(/because a\.py saved it.*key=/)]);
 });
 
 it('passes a state without a record, and that of a continued task, to any script', async () => {
   await run('one', 'sh', 'run.sh', 'old');
-  expect((await run('two', '--results-from', 'one', 'sh', 'run.sh', 'a', 'fail')).out).toBe('7 0\n');
+  expect((await run('two', '--results-from', 'one', ...TAKE, 'sh', 'run.sh', 'a', 'fail')).out).toBe('7 0\n');
   expect((await run('three', '--continue', 'two', 'sh', 'run.sh', 'b')).out).toBe('8 8\n');
 });
 

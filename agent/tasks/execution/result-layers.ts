@@ -73,7 +73,9 @@ async function listLayerFiles(
   if (files.length === 0) note(`${layer.id} has no results, so the task sees only your files.`);
   if (folder === undefined || others.length === files.length) return others;
   if (!layer.isSameScript) {
-    note(`The task does not get the state that ${layer.id} has saved, because that task ran another script.`);
+    note(
+      `The task does not get the state that ${layer.id} has saved, because that task ran another script, or you have declined it.`,
+    );
     return others;
   }
   // The restore of the task's own checkpoint comes later, and replaces the state.

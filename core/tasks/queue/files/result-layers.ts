@@ -14,7 +14,7 @@ export const RESULT_LAYER = {
    * than each later edit, also one that the user made while it ran.
    */
   modifiedMs: wallTime,
-  /** It has run the same script, so that the state of `synkti.checkpoint` carries over. */
+  /** The state of `synkti.checkpoint` carries over: it has run the same script, and the user has not declined. */
   isSameScript: (field) => field.boolean(false),
 } satisfies Readers;
 

@@ -99,7 +99,7 @@ async function findLayers({ queue }: RunRequest, inputs: Inputs, command: readon
   const { resultsFrom } = inputs.options;
   if (resultsFrom.length === 0) return { layers: [], notes: [] };
   if (queue === undefined) throw new UserError('--results-from needs a cluster that has the other task.');
-  return planLayers(await queue(), resultsFrom, inputs.project, command);
+  return planLayers(await queue(), resultsFrom, inputs.project, command, inputs.options.without);
 }
 
 /** Validates the task, and packs its files. @throws UserError */

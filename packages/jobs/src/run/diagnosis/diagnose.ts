@@ -136,7 +136,7 @@ interface AdviceTopic {
  */
 const ADVICE_TOPICS: Readonly<Record<string, AdviceTopic>> = {
   credentials: { before: [checkUnsentCredentials] },
-  checkpoints: { before: [checkUnsentCheckpoint, checkUnmarkedSaves, ({ draft }) => layerAdvice(draft.results)] },
+  checkpoints: { before: [checkUnsentCheckpoint, checkUnmarkedSaves, (run) => layerAdvice(run.draft.results, run)] },
   arguments: { before: [checkLateFlags, checkUnreplacedBraces, checkUnreadSweepValues, checkErasedLog] },
   unfetchedFiles: { before: [checkEmptySubmodules, checkLfsPointers], after: explainEmptySubmodule },
   packages: {
