@@ -33,3 +33,6 @@ export const isOfRelease = (path: string): boolean =>
 /** Returns the command as the user wrote it, apart from `python` before a script. */
 export const commandOf = ({ work }: Pick<TaskSpec, 'work'>): readonly string[] =>
   work.kind === 'container' ? work.args : work.command.slice(work.command[1] === START ? 2 : 0);
+
+/** With this variable, a task's Python makes the kernels of PyTorch deterministic: see packages/node-scripts/run/determinism.py. */
+export const DETERMINISM_VARIABLE = 'REHEARSAL_DETERMINISTIC';

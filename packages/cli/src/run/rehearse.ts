@@ -59,7 +59,7 @@ const OUTCOMES = {
 export async function rehearse(command: readonly string[], given: RehearseFlags): Promise<number> {
   const { flags: all, defaults } = applyDefaults(given, note);
   refuseShellSecrets(defaults);
-  const { flags, notes } = rehearsedFlags(all);
+  const { flags, notes } = rehearsedFlags(all, process.env);
   const stdin = readInput();
   const typed = { command, kept: [], flags: given, input: stdin?.path };
   const request = { command, fields: lineOfFlags(flags, true), folder: String(flags.workdir ?? '.'), stdin };
@@ -125,7 +125,10 @@ export async function rehearse(command: readonly string[], given: RehearseFlags)
   });
   for (const text of end.notes) note(text);
   const lease = referenceOf(facts)?.lease;
-  const advice = lease?.state === 'failed' ? await failureLines(typed, plan, lease) : fixLines(typed, verdict);
+  const advice =
+    lease?.state === 'failed' && verdict.fix === null
+      ? await failureLines(typed, plan, lease)
+      : fixLines(typed, verdict);
   const passed = verdict.outcome === 'passed';
   const { outcome, headline, notCompared } = verdict;
   const json = { format: 1, passed, outcome, headline, advice: advice.join('\n'), notCompared, ...end.report.json };
@@ -176,7 +179,13 @@ async function failureLines(typed: Typed, plan: RunPlan, lease: Lease): Promise<
   const found = await diagnose(plan, lease).catch(() => null);
   const local = {
     ...typed,
-    flags: { ...rehearsedFlags(typed.flags).flags, rehearse: undefined, exclude: undefined, taskLimit: undefined },
+    flags: {
+      ...rehearsedFlags(typed.flags).flags,
+      env: typed.flags.env,
+      rehearse: undefined,
+      exclude: undefined,
+      taskLimit: undefined,
+    },
   };
   return [
     ...tail.map((line) => `  | ${line}`),

@@ -13,7 +13,13 @@ export interface Fix {
   /** Whole sentences. */
   readonly text: string;
   /** The flags of the command that follows the text. */
-  readonly flags?: { readonly checkpoint?: string; readonly exclude?: readonly string[]; readonly taskLimit?: string };
+  readonly flags?: {
+    readonly checkpoint?: string;
+    readonly exclude?: readonly string[];
+    readonly taskLimit?: string;
+    readonly gpus?: string;
+    readonly env?: readonly string[];
+  };
 }
 
 const MAX_EXCLUSIONS = 4;

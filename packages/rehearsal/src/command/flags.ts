@@ -7,6 +7,7 @@ import type { OptionFacts } from '@synkti/core/tasks/queue/input/task-options';
 import { shellWord } from '@synkti/core/text/split-command';
 import { UserError } from '@synkti/core/text/user-error';
 import { ALL_OPTIONS, flagKey, flagWords, type TaskFlags } from '@synkti/jobs/submit';
+import { DETERMINISM_NOTE, withDeterminism } from './determinism.ts';
 
 const optionsWith = (reason: NonNullable<OptionFacts['cli']>['inRehearsal']): string[] =>
   ALL_OPTIONS.flatMap(([, { flag, cli }]) => (flag !== undefined && cli?.inRehearsal === reason ? flagKey(flag) : []));
@@ -21,18 +22,27 @@ const NOT_HONORED: readonly (readonly [names: readonly string[], reason: string]
 const textsOf = (value: unknown): string[] => [value ?? []].flat().map(String);
 
 /** @throws UserError for flags without which the rehearsal would be about another program */
-export function rehearsedFlags(given: TaskFlags): { readonly flags: TaskFlags; readonly notes: readonly string[] } {
+export function rehearsedFlags(
+  given: TaskFlags,
+  shell: NodeJS.ProcessEnv = {},
+): { readonly flags: TaskFlags; readonly notes: readonly string[] } {
   const problem = findProblem(given);
   if (problem !== null) throw new UserError(wrap(problem, 72).join('\n'));
   const isSpot = (name: string): boolean => name.startsWith('onDemand') && given[name] === 'none';
+  const hasGpus = [given.gpus, given.gpuMemory].some((value) => !['undefined', 'none', '0'].includes(String(value)));
+  const isHonored = (name: string): boolean => isSpot(name) || (hasGpus && name === 'gpus');
   const notes = NOT_HONORED.flatMap(([names, reason]) => {
-    const words = flagWords(Object.fromEntries(names.flatMap((name) => (isSpot(name) ? [] : [[name, given[name]]]))));
+    const words = flagWords(
+      Object.fromEntries(names.flatMap((name) => (isHonored(name) ? [] : [[name, given[name]]]))),
+    );
     return words.length === 0 ? [] : `a rehearsal cannot honor ${words.map(shellWord).join(' ')}. ${reason}`;
   });
   const dropped = NOT_HONORED.flatMap(([names]) => names.map((name) => [name, undefined]));
   // Without its ARN, a secret comes from the shell like the others.
   const secret = given.secret && textsOf(given.secret).map((one) => one.replace(/=arn:.*/s, ''));
-  return { flags: { ...given, ...Object.fromEntries(dropped), secret }, notes };
+  const flags = { ...given, ...Object.fromEntries(dropped), secret };
+  if (!hasGpus) return { flags, notes };
+  return { flags: { ...flags, env: withDeterminism(textsOf(given.env), shell) }, notes: [...notes, DETERMINISM_NOTE] };
 }
 
 function findProblem({ continue: old, suspend, data, resultsFrom }: TaskFlags): string | null {

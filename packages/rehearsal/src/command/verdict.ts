@@ -3,6 +3,7 @@
 import { type CheckResult, seconds } from '@synkti/client/checks';
 import { pathsText } from '@synkti/core/tasks/queue/files/path-list';
 import { statePathOf } from '@synkti/core/tasks/queue/files/result-layers';
+import { excerptOf } from '@synkti/core/tasks/queue/reports/excerpt';
 import { countText } from '@synkti/core/text/format';
 import { showDuration } from '@synkti/core/text/values';
 import { gapName } from '../same-result/checks.ts';
@@ -25,6 +26,7 @@ import { findStartOver, type StartOver } from '../same-result/starting-over.ts';
 import { courseOf, RECORD } from '../same-result/trace.ts';
 import { executionsOf, isEmpty, wasInterrupted } from '../tasks/own/executions.ts';
 import type { OwnTask } from '../tasks/own/facts.ts';
+import { refusedOperation } from './determinism.ts';
 import { findDivergence } from './divergence.ts';
 import {
   CHECK_STATE,
@@ -142,8 +144,15 @@ function runText(compared: Compared): string {
 
 function judgeUndisturbed(evidence: Evidence): Judgment | null {
   const { runs, comparisons } = evidence;
-  if (referenceOf(evidence)?.lease?.state === 'failed')
-    return failed('the program fails even without an interruption.', null);
+  const lease = referenceOf(evidence)?.lease;
+  const operation = lease?.state === 'failed' ? refusedOperation(`${excerptOf(lease)}\n${lease.tail}`) : undefined;
+  if (operation !== undefined) {
+    return unproven(`${operation} has no deterministic kernel, so two runs on a GPU can't be compared.`, {
+      text: 'Replace that operation for the rehearsal, or rehearse a small input on the CPU:',
+      flags: { gpus: 'none', env: ['CUDA_VISIBLE_DEVICES='] },
+    });
+  }
+  if (lease?.state === 'failed') return failed('the program fails even without an interruption.', null);
   const late = runs.find(({ timeline }) => timeline.tasks?.allEndedMs === null);
   if (late !== undefined) {
     const limitMs = Math.ceil((late.timeline.tasks?.limitMs ?? 0) / 1_000) * 1_000;

@@ -1,7 +1,7 @@
 /** The stage of a plan that writes the task: first as a line of a task file, and then with what only `run` can ask for. */
 
 import { placeholderIn } from '@synkti/core/tasks/queue/arrays/placeholders';
-import { OWN_FOLDER, PRIVATE_CHECKPOINT, START } from '@synkti/core/tasks/queue/files/run-layout';
+import { DETERMINISM_VARIABLE, OWN_FOLDER, PRIVATE_CHECKPOINT, START } from '@synkti/core/tasks/queue/files/run-layout';
 import { CALL_OUTCOMES } from '@synkti/core/tasks/queue/files/task-folders';
 import { withMetadata, withPins } from '@synkti/core/tasks/queue/metadata';
 import { requiring, type TaskSpec } from '@synkti/core/tasks/queue/task';
@@ -19,7 +19,11 @@ export function taskLine({ request, inputs, program, packages, results }: Draft)
   const moreData = [...resultUrls, ...(request.lastData ?? [])];
   // The variable would replace that of the image, so only code that needs it gets it.
   const needsPythonPath =
-    isImage && (request.files ?? program.files ?? project.findInCode(/\b(import|from) synkti\b/)) !== undefined;
+    isImage &&
+    (tableAt(given, 'env')[DETERMINISM_VARIABLE] ??
+      request.files ??
+      program.files ??
+      project.findInCode(/\b(import|from) synkti\b/)) !== undefined;
   return {
     ...DEFAULT_RESOURCES,
     retries: 0,
