@@ -38,12 +38,12 @@ def entry(name: str, value: Any, level: int = 3) -> Iterator[str]:
         raise ValueError(f"{name} has no docstring.")
     yield f"{'#' * level} `{name}`"
     # Users create neither tasks nor exceptions.
-    if inspect.isfunction(value) or name == "synkti.Executor":
+    if inspect.isfunction(value) or name in ("synkti.Executor", "checkpoint.Batches"):
         yield signature(name, value)
     yield markdown(value.__doc__)
     if inspect.ismodule(value) or inspect.isclass(value):
         for member in getattr(value, "__all__", vars(value)):
-            if not member.startswith("_"):
+            if not member.startswith("_") and name != "checkpoint.Batches":
                 yield from entry(f"{name.removeprefix('synkti.')}.{member}", getattr(value, member), level + 1)
 
 

@@ -6,44 +6,17 @@
 import argparse
 import csv
 import random
-import signal
 
 import synkti
 import torch
-from transformers import (
-    AutoModelForSequenceClassification,
-    AutoTokenizer,
-    Trainer,
-    TrainerCallback,
-    TrainingArguments,
-    set_seed,
-)
-
-
-class SpotCheckpoints(TrainerCallback):
-    """Saves when an interruption is announced, and tells Synkti about each complete checkpoint."""
-
-    interrupted = False
-
-    def on_train_begin(self, args, state, control, **kwargs):
-        signal.signal(signal.SIGUSR1, lambda *_: setattr(self, "interrupted", True))
-        print(f"Training from step {state.global_step} of {state.max_steps}", flush=True)
-
-    def on_step_end(self, args, state, control, **kwargs):
-        if self.interrupted:
-            control.should_save, self.interrupted = True, False
-
-    def on_save(self, args, state, control, **kwargs):
-        print(f"Saved step {state.global_step}", flush=True)
-        synkti.checkpoint.save(f"{args.output_dir}/checkpoint-{state.global_step}")
-
+from synkti.transformers import SynktiCallback
+from transformers import AutoModelForSequenceClassification, AutoTokenizer, Trainer, TrainingArguments, set_seed
 
 parser = argparse.ArgumentParser()
 parser.add_argument("--model", default="sentence-transformers/all-MiniLM-L6-v2")
 parser.add_argument("--csv", default="tickets.csv", help="a file with the columns text and label")
 parser.add_argument("--epochs", type=int, default=8)
 parser.add_argument("--lr", type=float, default=1e-4)
-parser.add_argument("--save-steps", type=int, default=500)
 options = parser.parse_args()
 
 # With a fixed seed, a resumed run holds out the same rows for evaluation.
@@ -62,18 +35,16 @@ trainer = Trainer(
         "checkpoints",
         num_train_epochs=options.epochs,
         learning_rate=options.lr,
-        save_steps=options.save_steps,
-        # Keep the previous checkpoint until Synkti knows about the new one.
-        save_total_limit=2,
+        save_strategy="no",
         dataloader_pin_memory=torch.cuda.is_available(),
         disable_tqdm=True,
         report_to="none",
     ),
     train_dataset=examples[held_out:],
     processing_class=tokenizer,
-    callbacks=[SpotCheckpoints()],
+    callbacks=[SynktiCallback()],
 )
-trainer.train(resume_from_checkpoint=synkti.checkpoint.load())
+trainer.train(resume_from_checkpoint=SynktiCallback.last())
 trainer.save_model("model")
 
 predicted = trainer.predict(examples[:held_out])

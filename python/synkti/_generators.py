@@ -9,7 +9,7 @@ from typing import Any
 
 
 class GlobalGenerators:
-    """Stands for the global generators of Python, NumPy, and PyTorch, including those of CUDA."""
+    """Put this into the value for `load` and `save` to restore the global generators of Python, NumPy, PyTorch, and CUDA."""
 
     def __repr__(self) -> str:
         return "synkti.checkpoint.generators"

@@ -25,10 +25,9 @@ from . import _due, _guards, _snapshots, _values, _writers
 from ._batches import Batches as Batches
 from ._generators import GLOBAL
 
-__all__ = ["Batches", "due", "generators", "load", "load_folder", "save", "save_folder"]
+__all__ = ["load", "save", "due", "generators", "Batches", "load_folder", "save_folder"]
 
 generators: Any = GLOBAL
-"""Put this into the value for `load` and `save` to restore the global generators of Python, NumPy, and PyTorch."""
 
 # Checkpoints contain these names, so they never change.
 _STATE = "state.pickle"

@@ -1,5 +1,5 @@
 /**
- * The scripts of examples/training, for the Trainer of Hugging Face and for Lightning, go through two interruptions and a
+ * The scripts in marked/, which use the marker with the Trainer of Hugging Face and with Lightning, go through two interruptions and a
  * node failure. Their models must equal those of undisturbed runs. Run it with `node test/integ/journeys/frameworks.ts`
  * after `npm run build`. It needs a Python with torch, transformers, accelerate, and lightning: `PYTHON`, or `python3`.
  */
@@ -35,7 +35,7 @@ await journey(async (user) => {
   user.install();
   user.environment.SYNKTI_CLUSTER = 'rehearsal';
   const lines = Object.entries(TASKS).map(([id, script]) => {
-    user.write(`scripts/${script}`, readFileSync(join(ROOT, 'examples/training', script)));
+    user.write(`scripts/${script}`, readFileSync(join(ROOT, 'test/integ/journeys/marked', script)));
     const task = { id, workdir: 'scripts', command: ['sh', '-c', commandOf(script)], output: 'model', retries: 0 };
     const env = { OMP_NUM_THREADS: '1', STEP_SECONDS: '0.3' };
     return `${JSON.stringify({ ...task, env, checkpoint: { folder: 'ckpt', interval: '1s' } })}\n`;

@@ -21,7 +21,7 @@ const stepsIn = (log: string): string => {
 await journey(async (user) => {
   user.install();
   user.environment.SYNKTI_CLUSTER = 'rehearsal';
-  user.write('job/train.py', readFileSync(join(ROOT, 'examples/training/hf_trainer.py')));
+  user.write('job/train.py', readFileSync(join(ROOT, 'test/integ/journeys/marked/hf_trainer.py')));
   user.edit('job/train.py', [[PRINT, TYPO]]);
   const places = 'SYNKTI_CHECKPOINT_DIR=plain/ckpt SYNKTI_CHECKPOINT_MARKER=plain/marker SYNKTI_OUTPUT_DIR=plain/model';
   const plain = `mkdir -p plain/ckpt; ${places} ${VARIABLES.join(' ')} ${PYTHON} job/train.py`;

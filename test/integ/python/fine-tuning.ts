@@ -11,31 +11,31 @@ const { PYTHON } = process.env;
 if (PYTHON === undefined)
   throw new Error('Set PYTHON to the path of a Python with torch, transformers, and accelerate.');
 const PAGE = 'fine-tuning';
-const STEP_END = '        if self.interrupted:\n';
+const TRAIN = 'trainer.train(';
 /** The training would otherwise end before the notice arrives. */
-const WAIT = `        if state.global_step == 12:
+const WAIT = `import os, time, transformers
+class Wait(transformers.TrainerCallback):
+    def on_train_begin(self, args, state, control, **_):
+        print(f"Training from step {state.global_step} of {state.max_steps}", flush=True)
+    def on_step_begin(self, args, state, control, **_):
+        if state.global_step == 11:
             print("waiting", flush=True)
-            while not self.interrupted:
+            while not synkti.checkpoint.due():
                 time.sleep(0.1)
-        if state.global_step == 13 and os.environ["SYNKTI_FENCING_TOKEN"] == "1":
+        if state.global_step == 12 and os.environ["SYNKTI_FENCING_TOKEN"] == "1":
             time.sleep(1200)
+trainer.add_callback(Wait())
 `;
 
 // With the full two minutes, a busy machine can upload the checkpoint too.
 await withExample(PAGE, 1, async ({ user, run }) => {
   const read = (path: string): Buffer => readFileSync(join(user.folder, 'project', path));
-  for (const text of ['class SpotCheckpoints', 'trainer.train']) {
-    check(read('train.py').includes(block('checkpoints', text)), `the page quotes ${text} from the script`);
-  }
   Object.assign(user.environment, { OMP_NUM_THREADS: '1', HF_HOME: join(user.folder, 'models') });
   await run(`env PYTHONPATH=${ROOT}/python ${PYTHON} train.py`);
 
   // PyTorch's wheels with CUDA have several gigabytes, so the task uses the packages of PYTHON.
   rmSync(join(user.folder, 'project/requirements.txt'));
-  user.edit('project/train.py', [
-    ['import signal', 'import os, signal, time'],
-    [STEP_END, WAIT + STEP_END],
-  ]);
+  user.edit('project/train.py', [[TRAIN, WAIT + TRAIN]]);
   const variables = Object.keys(user.environment).filter((name) => /^(HF_HOME|HF_HUB_|OMP_|SSL_CERT_)/.test(name));
   const command = block(PAGE, '--id tickets')
     .replace('--local', variables.map((name) => `--env ${name}`).join(' '))
