@@ -187,8 +187,9 @@ class StorageWriter:
         """Writes the file. `stored` has the tensors that a resume may restore in place, by their paths."""
         torch, users = _torch(), _users(stored)
         table = [(key[0], users.get(key, {}), _bytes_of(storage)) for key, (_, storage) in self.found.items()]
-        with _fast_saves():
-            torch.save({"pickle": torch.frombuffer(pickled, dtype=torch.uint8), "storages": table}, str(path))
+        # With a path, the file would have its own name in it, and a rehearsal compares the bytes of two runs.
+        with _fast_saves(), path.open("wb") as file:
+            torch.save({"pickle": torch.frombuffer(pickled, dtype=torch.uint8), "storages": table}, file)
 
 
 def _fast_saves() -> Any:

@@ -137,10 +137,11 @@ TRAININGS = [
 
 
 @pytest.mark.parametrize("training", TRAININGS)
-def test_a_training_ends_as_its_plain_run(restart, training):
+def test_a_training_ends_as_its_plain_run(restart, project, training):
     def train(key, end):
         restart()
         torch.manual_seed(0)
+        torch.utils.hooks.RemovableHandle.next_id = 0
         program = training()
         objects = next(program)
         first, *returned, _ = load((0, *objects, generators), key=key)
@@ -155,6 +156,9 @@ def test_a_training_ends_as_its_plain_run(restart, training):
     plain = train("plain", 8)
     train("stopped", 3), train("stopped", 5)
     torch.testing.assert_close(train("stopped", 8), plain, rtol=0, atol=0)
+    # A rehearsal doubts a last save with other bytes.
+    one, other = (path.read_bytes() for path in project.iterdir())
+    assert one == other or training is changing
 
 
 def test_a_model_that_does_not_fit_is_left_alone(restart):
