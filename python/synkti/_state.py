@@ -130,7 +130,7 @@ def read(path: Path, default: Any, parts: Parts | None, is_other_rank: bool = Fa
     """
     with path.open("rb") as file:
         storages = _tensors.StorageReader(path) if file.peek(4).startswith(_ZIP) else None
-        stream = file if storages is None else io.BytesIO(storages.pickled)
+        stream = file if storages is None else storages.stream
         unpickler = new_unpickler(stream)
         first = unpickler.load()
         unpickler.memo.clear()
@@ -243,7 +243,7 @@ class _Writer:
         deleted = [name for name in part.initial if name not in every]
         unchanged = [name for name, one in values.items() if is_simple(one) and one == part.initial.get(name, ...)]
         is_outer = self._parts is not None and part.path in self._parts.outer
-        state = (value.state_dict(),) if is_outer and _tensors.needs_state_dict(value) else ()
+        state = _tensors.state_beyond(value, self._known) if is_outer else ()
         is_whole = len(values) == len(every) and not is_wrapper(value)
         return tuple(Attributes(self._class_of(value), values, deleted, unchanged, state, is_whole))
 

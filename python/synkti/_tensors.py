@@ -1,15 +1,18 @@
 """All that a state has to know about PyTorch. Nothing here imports it, except to read a state that has tensors.
 
-A state with tensors is a file of `torch.save`. It has the pickle of the value, and each storage once, as a tensor of bytes.
+A state with tensors is a file of `torch.save`. It is a list of storages: the pickle of the value, a table of
+the tensors that use each further storage, and then those, each once.
 A load maps that file into memory, and copies each storage straight to its place.
 """
 
 from __future__ import annotations
 
 import contextlib
+import io
+import pickle
 import sys
 import weakref
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -66,9 +69,18 @@ def _is_lazy(tensor: Any) -> bool:
     return type(tensor).__name__ in ("UninitializedParameter", "UninitializedBuffer")
 
 
-def needs_state_dict(value: Any) -> bool:
-    """The attributes of an ordinary optimizer are its state. Loading that again would round it to the parameters' type."""
-    return not is_optimizer(value) or type(value).load_state_dict is not _torch().optim.Optimizer.load_state_dict
+def state_beyond(value: Any, known: Container[int]) -> tuple[Any, ...]:
+    """Returns the object's `state_dict` in a tuple. That is empty if its attributes are all of its state.
+
+    Args:
+        known: The identities of the tensors that are saved as attributes.
+    """
+    stock = _torch().nn.Module if is_module(value) else _torch().optim.Optimizer if is_optimizer(value) else None
+    if stock and all(getattr(type(value), name) is getattr(stock, name) for name in ("state_dict", "load_state_dict")):
+        # An optimizer would also round the loaded state to the type of its parameters.
+        if is_optimizer(value) or all(id(one) in known for one in value.state_dict(keep_vars=True).values()):
+            return ()
+    return (value.state_dict(),)
 
 
 def load_state_dict(value: Any, state: Any) -> None:
@@ -161,6 +173,12 @@ def _bytes_of(storage: Any) -> Any:
     return _torch().empty(0, dtype=_torch().uint8, device=storage.device).set_(storage)
 
 
+def _copy_of(data: Any) -> bytearray:
+    copy = bytearray(len(data))
+    _torch().frombuffer(copy, dtype=data.dtype).copy_(data)
+    return copy
+
+
 def _users(tensors: dict[str, Any]) -> dict[Any, dict[str, tuple[Any, ...]]]:
     """Returns the paths and layouts of the tensors that share each storage."""
     users: dict[Any, dict[str, tuple[Any, ...]]] = {}
@@ -186,10 +204,13 @@ class StorageWriter:
     def write(self, path: Path, pickled: memoryview, stored: dict[str, Any]) -> None:
         """Writes the file. `stored` has the tensors that a resume may restore in place, by their paths."""
         torch, users = _torch(), _users(stored)
-        table = [(key[0], users.get(key, {}), _bytes_of(storage)) for key, (_, storage) in self.found.items()]
+        table = bytearray(pickle.dumps([(key[0], users.get(key, {})) for key in self.found]))
+        pieces = [torch.frombuffer(one, dtype=torch.uint8).untyped_storage() for one in (pickled, table)]
         # With a path, the file would have its own name in it, and a rehearsal compares the bytes of two runs.
         with _fast_saves(), path.open("wb") as file:
-            torch.save({"pickle": torch.frombuffer(pickled, dtype=torch.uint8), "storages": table}, file)
+            torch.save([*pieces, *(storage for _, storage in self.found.values())], file)
+            # The archive rounds each size up. By the exact one, a rehearsal tells other numbers from another spelling.
+            file.write(b" " * (len(pickled) % 64))
 
 
 def _fast_saves() -> Any:
@@ -205,10 +226,11 @@ class StorageReader:
     def __init__(self, path: Path) -> None:
         import torch
 
-        saved = torch.load(str(path), map_location="cpu", mmap=True, weights_only=True)
-        self.pickled = bytearray(len(saved["pickle"]))
-        torch.frombuffer(self.pickled, dtype=torch.uint8).copy_(saved["pickle"])
-        self._table, self._placed = saved["storages"], []  # type: list[Any], list[Any]
+        storages = torch.load(str(path), map_location="cpu", mmap=True, weights_only=False)
+        pickled, table, *rest = (_bytes_of(getattr(one, "_untyped_storage", one)) for one in storages)
+        self.stream = io.BytesIO(_copy_of(pickled))
+        self._table = [(*row, data) for row, data in zip(pickle.loads(_copy_of(table)), rest)]
+        self._placed: list[Any] = []
 
     def place(self, tensors: dict[str, Any], devices: dict[str, str], is_other_rank: bool) -> None:
         """Copies each storage into that of the program's tensors if they use it as the saved ones did, or else to a new one.

@@ -156,9 +156,9 @@ def test_a_training_ends_as_its_plain_run(restart, project, training):
     plain = train("plain", 8)
     train("stopped", 3), train("stopped", 5)
     torch.testing.assert_close(train("stopped", 8), plain, rtol=0, atol=0)
-    # A rehearsal doubts a last save with other bytes.
+    # A rehearsal doubts a last save with other bytes in the same length.
     one, other = (path.read_bytes() for path in project.iterdir())
-    assert one == other or training is changing
+    assert one == other or len(one) != len(other)
 
 
 def test_a_model_that_does_not_fit_is_left_alone(restart):
