@@ -10,7 +10,6 @@
  */
 import { closeSync, openSync, readdirSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { SECOND_MS } from '@synkti/core/units';
 import { readTaskFile } from './marker.ts';
 
@@ -20,6 +19,8 @@ const POLL_MS = 20;
 const STEADY_LOOKS = 3;
 /** A process that was killed leaves its file behind. After this time, a round ends without it. */
 const MAX_SILENCE_MS = 30 * SECOND_MS;
+
+const pause = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, POLL_MS));
 
 export class DueRounds {
   readonly #folder: string;
@@ -31,7 +32,7 @@ export class DueRounds {
   #isClosed = false;
   #timer: NodeJS.Timeout | undefined;
   /** Resolves when the open round has ended. It is null until that round has a snapshot. */
-  #ending: Promise<void> | null = null;
+  #ending: Promise<boolean> | null = null;
   /** The text in the files of the processes that a round has given up on. */
   readonly #silent = new Map<string, string>();
 
@@ -69,8 +70,8 @@ export class DueRounds {
     this.#publish(this.#count);
   };
 
-  /** Call this after each snapshot. It resolves once the worker may hear of it. */
-  afterSnapshot(): Promise<void> {
+  /** Call this after each snapshot. It resolves once the worker may hear of it: to true if that save was due. */
+  afterSnapshot(): Promise<boolean> {
     this.#ending ??= this.#endRound().finally(() => {
       this.#ending = null;
     });
@@ -81,7 +82,7 @@ export class DueRounds {
   async awaitSave(timeoutMs: number): Promise<void> {
     const startMs = performance.now();
     const share = (): number => (this.#readAnswers().some(([, text]) => text.startsWith('saving')) ? 0.9 : 0.5);
-    while (this.isAwaited && !this.#isClosed && performance.now() - startMs < share() * timeoutMs) await sleep(POLL_MS);
+    while (this.isAwaited && !this.#isClosed && performance.now() - startMs < share() * timeoutMs) await pause();
   }
 
   /** Repeated calls do nothing more. */
@@ -92,9 +93,9 @@ export class DueRounds {
     await this.#ending;
   }
 
-  async #endRound(): Promise<void> {
-    const startMs = performance.now();
-    for (let looks = 0; looks < STEADY_LOOKS && this.isAwaited && !this.#isClosed; await sleep(POLL_MS)) {
+  async #endRound(): Promise<boolean> {
+    const [startMs, wasDue] = [performance.now(), this.isAwaited];
+    for (let looks = 0; looks < STEADY_LOOKS && this.isAwaited && !this.#isClosed; await pause()) {
       const lacking = this.#readAnswers().filter(([, text]) => Number(text) !== this.#count);
       looks = lacking.length === 0 ? looks + 1 : 0;
       if (performance.now() - startMs > MAX_SILENCE_MS)
@@ -104,6 +105,7 @@ export class DueRounds {
     this.#publish(0);
     this.#onChange();
     this.restartInterval();
+    return wasDue;
   }
 
   #readAnswers(): (readonly [name: string, text: string])[] {

@@ -428,7 +428,9 @@ export class Execution {
       if (await checkpoints.takeAwaited(request, isAwaited))
         void requests.due
           .afterSnapshot()
-          .then(() => onEvent({ type: 'task-marked', task, fencingToken, progress: null }));
+          .then((wasDue) =>
+            onEvent({ type: 'task-marked', task, fencingToken, progress: null, ...(wasDue && { wasDue }) }),
+          );
     });
   }
 

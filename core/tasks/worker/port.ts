@@ -116,8 +116,11 @@ export type WorkerEvent =
   | ({ readonly type: 'task-can-save' } & ExecutionId)
   /** What the program has written outside its checkpoint folder so far. */
   | ({ readonly type: 'files-at-risk'; readonly files: FilesAtRisk; readonly bytes: number } & ExecutionId)
-  /** The task replaced its checkpoint marker, or has waited for a snapshot, so its folder was consistent. */
-  | ({ readonly type: 'task-marked'; readonly progress: number | null } & ExecutionId)
+  /**
+   * The task replaced its checkpoint marker, or has waited for a snapshot, so its folder was consistent. `wasDue` means that
+   * the program saves when the node asks, and so has no reason to save again at SIGTERM.
+   */
+  | ({ readonly type: 'task-marked'; readonly progress: number | null; readonly wasDue?: true } & ExecutionId)
   /**
    * The size of the next upload. The host reports it at least every 10 s while the task runs, and every second during a
    * drain.

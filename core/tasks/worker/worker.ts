@@ -433,7 +433,7 @@ function handleTaskEvent(state: Writable<'drain' | 'gossip' | 'queue' | 'tasks'>
       handleInherited(task, event.checkpoint);
       return;
     case 'task-marked':
-      handleMarker(state, task, event.progress);
+      handleMarker(state, task, event);
       break;
     case 'save-begun':
       handleSaveBegun(state, task, event.seq, event.files);

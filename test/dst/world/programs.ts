@@ -275,6 +275,8 @@ export class Programs {
       task: taskKey(program.spec),
       fencingToken: program.fencingToken,
       progress,
+      // Every other execution acts like a program that saves when `synkti.checkpoint.due` says so.
+      ...(program.fencingToken % 2 === 1 && { wasDue: true }),
     });
   }
 

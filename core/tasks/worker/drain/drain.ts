@@ -20,7 +20,7 @@ import { committedWorkMs } from '../../queue/leases.ts';
 import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.ts';
 import { isHolder } from '../running/lease-writes.ts';
 import { currentWait, isProgramActive, remainingWorkMs, stopProgram, workDoneMs } from '../running/program.ts';
-import { beginSave, maySave } from '../running/saves.ts';
+import { beginSave, maySave, uploadDeadlineMs } from '../running/saves.ts';
 import type { TaskEvacuation } from '../running/task-state.ts';
 import type { Drain } from '../state.ts';
 import { emit, executionId, log, scheduleIfFuture } from '../step.ts';
@@ -204,11 +204,11 @@ function saveMarkedStateIfDue(
 
 function stopIfDue(
   state: Writable<'tasks'>,
-  task: WritableTask<'program'>,
+  task: WritableTask<'program' | 'saves'>,
   drain: Drain,
   evacuation: TaskEvacuation,
 ): void {
-  const { spec, notification } = task;
+  const { spec, notification, saves } = task;
   const { terminateMs, killMs } = stopDeadlines(state, task, drain);
   // A task that has saved is stopped at once, because any further work would be lost. One that was notified gets time
   // to save, and any other runs until its turn in the plan.
@@ -223,6 +223,10 @@ function stopIfDue(
   // A very large upload can push `killMs` into the past. The program then still gets the time that the plan gives it.
   const exitByMs = Math.min(windowEndMs(drain), Math.max(killMs, evacuation.stopByMs));
   stopProgram(state, task, 'drain', Math.min(timeoutMs, exitByMs - state.nowMs));
+  // A training can take seconds to free its memory and end its ranks. Its last state need not wait for that.
+  const canUpload =
+    saves.upload === null && saves.uncommitted === null && !saves.isMarkerSaved && isHolder(state, task);
+  if (saves.wasDue && hasMarkedSinceNotification(task) && canUpload) beginSave(state, task, uploadDeadlineMs(drain));
 }
 
 const hasMarkedSinceNotification = ({ notification, saves }: ReadonlyTask): boolean =>

@@ -124,13 +124,18 @@ export function beginSave(state: Writable<'tasks'>, task: WritableTask<'saves'>,
  * a task that has an interval saves at most twice per interval. Otherwise a program that replaces its marker after each
  * small step would upload all the time.
  */
-export function handleMarker(state: Writable<'tasks'>, task: WritableTask<'saves'>, progress: number | null): void {
+export function handleMarker(
+  state: Writable<'tasks'>,
+  task: WritableTask<'saves'>,
+  { progress, wasDue }: WorkerEvent & { readonly type: 'task-marked' },
+): void {
   const { saves } = task;
   saves.progress = progress ?? saves.progress;
   const { checkpoint } = task.spec;
   if (checkpoint === null) return;
   task.canSave = true;
   saves.markerMs = state.nowMs;
+  saves.wasDue = wasDue;
   saves.isMarkerSaved = false;
   const spacingMs = Math.max(state.timings.minSaveIntervalMs, (checkpoint.intervalMs ?? 0) / 2);
   const previousMs = saves.lastStartedMs ?? (checkpoint.intervalMs === null ? null : task.startedMs);

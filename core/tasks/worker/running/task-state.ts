@@ -245,6 +245,8 @@ export interface SaveState {
   lastCommitted: CheckpointRef | null;
   /** When the program last replaced its checkpoint marker, or null if it has not done so in this execution. */
   markerMs: MonoMs | null;
+  /** True if that marker has answered `synkti.checkpoint.due`. */
+  wasDue?: true | undefined;
   /** True if an upload has started since the last marker and has not failed. */
   isMarkerSaved: boolean;
   /** The completed share of the work, from 0 to 1, or null if the task has not reported it. */

@@ -229,9 +229,9 @@ it('accepts a new start only from a program that was not meant to save', () => {
 });
 
 it('names the flags that it cannot honor, and refuses what needs a cluster', () => {
-  const { flags, notes } = rehearsedFlags({ gpus: 'L4:1', cpus: '8', secret: ['A=arn:aws:x'], data: ['./a'] });
+  const { flags, notes } = rehearsedFlags({ disk: '9G', cpus: '8', secret: ['A=arn:aws:x'], data: ['./a'] });
   expect(flags).toEqual({ cpus: '8', secret: ['A'], data: ['./a'] });
-  expect(notes).toEqual([expect.stringContaining('cannot honor --gpus L4:1.')]);
+  expect(notes).toEqual([expect.stringContaining('cannot honor --disk 9G.')]);
   expect(rehearsedFlags({ onDemand: true })).toEqual({
     flags: {},
     notes: [expect.stringContaining('still interrupts')],

@@ -24,6 +24,21 @@ describe('a notified task', () => {
     ]);
   });
 
+  it.each([
+    [true, 1],
+    [undefined, 0],
+  ] as const)('uploads a save while its program ends if that save was due: %s', (wasDue, early) => {
+    const scene = new Scene();
+    scene.leave();
+    scene.pass(1_000);
+    scene.send({ type: 'task-marked', ...scene.execution, progress: null, ...(wasDue && { wasDue }) });
+    expect(scene.effects('save-task')).toHaveLength(early);
+    scene.exit(null, { signal: 'SIGTERM' });
+    scene.saved();
+    expect(scene.effects('save-task')).toHaveLength(1);
+    expect(scene.lease).toMatchObject({ state: 'free', checkpoint: { seq: 1 } });
+  });
+
   it('keeps its stop timeout and the time of its upload if it never marks one', () => {
     const scene = new Scene();
     scene.send({ type: 'bandwidth', bytesPerSecond: 1_000_000 });
