@@ -93,7 +93,8 @@ def load_state_dict(value: Any, state: Any) -> None:
 
 def watch_gradients(value: Any) -> None:
     """Notes which gradients an optimizer has used. A save keeps the others, which the program is still accumulating."""
-    if is_optimizer(value) and hasattr(value, "register_step_post_hook") and value not in _watched:
+    # Accelerate's wrapper has no hooks, but the optimizer in it has.
+    if is_optimizer(value) and "_optimizer_step_post_hooks" in vars(value) and value not in _watched:
         _watched.add(value)
         value.register_step_post_hook(note_step)
 

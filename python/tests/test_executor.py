@@ -215,6 +215,25 @@ def test_with_checkpoints_each_call_is_a_task(project):
         assert list(executor.map(count, range(2))) == [(1, "0"), (1, "1")]
 
 
+def test_a_call_restores_an_object_of_the_script_in_place(run):
+    script = """
+        import random, synkti
+        class Walk:
+            def __init__(self): self.rng, self.scale, self.steps = random.Random(0), lambda x: 2 * x, []
+            def state_dict(self): return {}
+            def load_state_dict(self, state): pass
+        def walk():
+            first = synkti.checkpoint.load(Walk(), key=1)
+            first.steps.append(first.scale(first.rng.random()))
+            synkti.checkpoint.save(first, key=1)
+            same = synkti.checkpoint.load(second := Walk(), key=1) is second
+            return same, second.steps == first.steps, second.rng.random() == first.rng.random(), synkti.checkpoint.due()
+        with synkti.Executor(1, local=True, checkpoint=True) as executor:
+            print(executor.submit(walk).result())
+    """
+    assert run(script) == "(True, True, True, False)"
+
+
 @pytest.mark.parametrize("modules", ["synkti, joblib", "joblib, synkti"])
 def test_joblib_knows_the_backend_in_each_order_of_imports(run, modules):
     assert run(f"import {modules}; joblib.parallel_config(backend='synkti', local=True); print('known')") == "known"
