@@ -3,10 +3,18 @@
 from __future__ import annotations
 
 import itertools
+import weakref
 from collections.abc import Iterable, Iterator
 from typing import Any
 
 from ._generators import GLOBAL, of_loader, restore, state_of
+
+# Those that are in the middle of a pass.
+_running: weakref.WeakSet[Batches] = weakref.WeakSet()
+
+
+def running() -> list[Batches]:
+    return list(_running)
 
 
 class Batches:
@@ -27,27 +35,33 @@ class Batches:
         self._done = 0
         self._start: list[Any] | None = None
         self._is_resumed = False
+        # The generators that `load` has restored, with their states at the save.
+        self._restored: list[tuple[Any, Any]] = []
 
     def __iter__(self) -> Iterator[tuple[int, Any]]:
         own = of_loader(self._loader)
         if self._is_resumed and self._start is not None:
-            later = state_of(GLOBAL)
+            # The program may have drawn numbers since `load`, in lines of the epoch that run for the second time.
+            later = [(GLOBAL, state_of(GLOBAL)), *self._restored]
             for generator, state in zip([GLOBAL, *own], self._start):
                 restore(generator, state)
             batches = iter(self._loader)
             if sum(1 for _ in itertools.islice(batches, self._done)) < self._done:
                 raise RuntimeError(f"The loader has fewer than the {self._done} batches that the saved epoch had read.")
-            restore(GLOBAL, later)
+            for generator, state in later:
+                restore(generator, state)
         else:
             self._done, self._start = 0, [state_of(one) for one in [GLOBAL, *own]]
             batches = iter(self._loader)
-        self._is_resumed = False
+        self._is_resumed, self._restored = False, []
+        _running.add(self)
         try:
             for batch in batches:
                 self._done += 1
                 yield self._done - 1, batch
         finally:
             self._done, self._start = 0, None
+            _running.discard(self)
 
     def __len__(self) -> int:
         return len(self._loader)  # type: ignore[arg-type]

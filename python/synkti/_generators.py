@@ -35,15 +35,13 @@ def classes() -> tuple[type, ...]:
 
 
 def of_loader(loader: Any) -> list[Any]:
-    """Returns the generators that were given to a data loader or its samplers."""
-    batch_sampler = getattr(loader, "batch_sampler", None)
-    owners: list[Any] = [
-        loader,
-        getattr(loader, "sampler", None),
-        batch_sampler,
-        getattr(batch_sampler, "sampler", None),
-    ]
-    return [one.generator for one in owners if isinstance(getattr(one, "generator", None), classes())]
+    """Returns the generators among the attributes of a data loader, its samplers, and its dataset."""
+    owners = [loader]
+    for owner in owners:
+        held = (getattr(owner, name, None) for name in ("sampler", "batch_sampler", "dataset"))
+        owners += [one for one in held if hasattr(one, "__dict__") and not any(one is other for other in owners)]
+    found = [one for owner in owners for one in getattr(owner, "__dict__", {}).values() if isinstance(one, classes())]
+    return [one for one in found if not isinstance(one, random.SystemRandom)]
 
 
 def state_of(generator: Any) -> Any:

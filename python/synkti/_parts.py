@@ -59,11 +59,28 @@ class Parts:
             if path in self.all and self.all[path].kind in (TENSOR, STATEFUL)
         ]
 
+    def has(self, value: Any) -> bool:
+        return any(get and get() is value for get in reversed(self._held))
+
     def identities(self) -> set[Any]:
         """Identifies the objects with a state, and the storages, that still exist."""
         alive = [(get, one) for get in self._held if get and (one := get()) is not None]
         self._held = [get for get, _ in alive]
         return {(_tensors.is_tensor(one) and _tensors.memory_of(one)) or id(one) for _, one in alive}
+
+    def find_replaced(self, value: Any) -> str | None:
+        """Returns the path of an object with a `state_dict` in whose place this value has a dict."""
+        for path in self.outer:
+            keys, place = [], self._places[path]
+            while place.parent is not None:
+                keys.append(place.key)
+                place = self._places[place.parent]
+            one = value
+            for key in reversed(keys):
+                one = dict(_children(one)).get(key) if isinstance(one, (tuple, list, dict)) else None
+            if isinstance(one, dict) and not is_stateful(one):
+                return path
+        return None
 
     def find(self, value: Any) -> dict[str, Any]:
         """Returns the parts that still exist, by their paths."""
@@ -106,10 +123,18 @@ def find_parts(default: Any, can_pickle: Callable[[Any], bool]) -> Parts | None:
             continue
         if kind == STATEFUL:
             _tensors.watch_gradients(value)
-        place = _Place(None if kind in (DICT, LIST, None) else _reference(value), parent, key, id(value))
+        place = _Place(
+            None if kind in (DICT, LIST, None) or type(value) is types.SimpleNamespace else _reference(value),
+            parent,
+            key,
+            id(value),
+        )
         found[path] = (Part(kind, path, _initial(kind, value)) if kind else None, value, place)
         if kind not in (TENSOR, GENERATOR, FIXED):
-            flags = (kind is not None or (is_kept and isinstance(value, tuple)), is_covered or kind == STATEFUL)
+            flags = (
+                kind is not None or (is_kept and isinstance(value, (tuple, types.MethodType))),
+                is_covered or kind == STATEFUL,
+            )
             children = [(name, one) for name, one in _children(value) if type(one) not in ATOMS]
             queue.extend(_Visit(one, f"{path}[{name!r}]", path, name, *flags) for name, one in children)
     is_needed = any(part and part.kind in (TENSOR, GENERATOR, STATEFUL) for part, _, _ in found.values())
@@ -139,6 +164,19 @@ def attributes_of(value: Any) -> dict[str, Any]:
     return found
 
 
+def items_of(value: Any) -> list[Any] | None:
+    if isinstance(value, dict):
+        return list(value.items())
+    return list(value) if isinstance(value, (list, collections.deque)) else None
+
+
+def set_items(container: Any, items: list[Any]) -> None:
+    container.clear()
+    (container.update if isinstance(container, dict) else container.extend)(
+        dict(items) if isinstance(container, dict) else items
+    )
+
+
 def slots_of(cls: type) -> list[str]:
     owners = [one for one in cls.__mro__ if "__slots__" in vars(one)]
     return [name for one in owners for name, slot in vars(one).items() if type(slot) is types.MemberDescriptorType]
@@ -158,29 +196,44 @@ def _kind_of(value: Any, can_pickle: Callable[[Any], bool]) -> str | None:
         return GENERATOR
     if is_stateful(value):
         return STATEFUL
-    if isinstance(value, (tuple, collections.deque, types.SimpleNamespace)):
+    if isinstance(value, (tuple, collections.deque)):
+        return None
+    if cls is types.SimpleNamespace:
+        return OBJECT
+    # A hook can be a method of an object that the value has nowhere else.
+    if (
+        cls is types.MethodType
+        and _kind_of(value.__self__, can_pickle) in (OBJECT, STATEFUL)
+        and _is_found_by_name(value)
+    ):
         return None
     is_plain = all(getattr(cls, name, None) is getattr(object, name, None) for name in _PICKLE_HOOKS)
     # A library's object with threads or files in it belongs to its process as a whole.
-    if is_plain and (_is_users(cls) or can_pickle(value)):
+    if is_plain and (is_users(cls.__module__) or can_pickle(value)):
         return OBJECT
     # An Executor would pickle a function as a copy, which has lost its ties to the program's variables.
     is_named = not isinstance(value, types.FunctionType) or "<" not in value.__qualname__
     return None if is_named and not is_plain and can_pickle(value) else FIXED
 
 
-def _is_users(cls: type) -> bool:
-    module = sys.modules.get(cls.__module__)
-    path = getattr(module, "__file__", None) or ""
-    return cls.__module__ == "__main__" or (path != "" and "-packages" not in path and "/lib/python" not in path)
+def _is_found_by_name(method: Any) -> bool:
+    return getattr(type(method.__self__), getattr(method, "__name__", ""), None) is method.__func__
+
+
+def is_users(module: Any) -> bool:
+    """True if the module with this name is not an installed one."""
+    path = getattr(sys.modules.get(module), "__file__", None) or ""
+    return module == "__main__" or (path != "" and "-packages" not in path and "/lib/python" not in path)
 
 
 def _holds_parts(value: Any) -> bool:
-    containers = (tuple, list, dict, collections.deque, types.SimpleNamespace)
-    return isinstance(value, containers) or (not isinstance(value, type) and _is_users(type(value)))
+    containers = (tuple, list, dict, collections.deque, types.MethodType)
+    return isinstance(value, containers) or (not isinstance(value, type) and is_users(type(value).__module__))
 
 
 def _children(value: Any) -> Iterable[tuple[Any, Any]]:
+    if isinstance(value, types.MethodType):
+        return [("__self__", value.__self__)]
     if is_stateful(value) or not isinstance(value, (tuple, list, dict, collections.deque)):
         return attributes_of(value).items()
     if isinstance(value, dict):

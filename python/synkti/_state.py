@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import IO, Any, NamedTuple
 
 from . import _generators, _tensors
+from ._batches import Batches
 from ._parts import (
     ATOMS,
     DICT,
@@ -35,7 +36,10 @@ from ._parts import (
     is_code,
     is_simple,
     is_stateful,
+    is_users,
     is_wrapper,
+    items_of,
+    set_items,
     slots_of,
 )
 
@@ -81,6 +85,8 @@ class Attributes(NamedTuple):
     state: tuple[Any, ...]
     # False if a copy would lack something.
     is_whole: bool
+    # The items of an object that is also a dict or a list.
+    items: list[Any] | None
 
 
 def can_pickle(value: Any, is_known: Callable[[Any], bool] = is_stateful) -> bool:
@@ -103,6 +109,11 @@ def write(path: Path, value: Any, parts: Parts | None, without_replicas: bool = 
         with path.open("xb") as file:
             new_pickler(file).dump(value)
         return
+    if parts is not None and (replaced := parts.find_replaced(value)):
+        raise Misfit(
+            f"load was given an object in {replaced}, but this save has a dict there, so a resume would not restore that "
+            "object. Save the object itself, and not its state_dict."
+        )
     try:
         _Writer(value, parts, without_replicas, is_careful=False).write(path)
     except (pickle.PicklingError, TypeError, AttributeError, RuntimeError, NotImplementedError):
@@ -141,7 +152,8 @@ def read(path: Path, default: Any, parts: Parts | None, is_other_rank: bool = Fa
 
 def adopt(copies: Any, default: Any, parts: Parts) -> Any:
     """Returns the value of a plain pickle with the program's objects in the places of their copies, if they all fit."""
-    found = find_parts(copies, can_pickle)
+    # Without an optimizer, the default can be a template or a teacher, of which the program has saved a copy.
+    found = find_parts(copies, can_pickle) if any(map(_tensors.is_optimizer, parts.find(default).values())) else None
     if found is None or found.outer != parts.outer:
         return copies
     found.all = {path: one for path, one in found.all.items() if path in parts.all and parts.all[path].kind == one.kind}
@@ -183,7 +195,9 @@ class _Writer:
         pickler.persistent_id = self._reference
         pickler.dump(self._value)
         if self._references:
-            pickler.dump(_Later(self._take_contents))
+            # Each rank has its own buffers, such as the statistics of a batch norm.
+            own = [one for one in self._live.values() if self._without_replicas and _tensors.is_tensor(one)]
+            pickler.dump((own, _Later(self._take_contents)))
         if self._storages.found:
             self._storages.write(path, buffer.getbuffer(), self._tensors)
         else:
@@ -217,12 +231,8 @@ class _Writer:
         if part.kind == FIXED:
             return FIXED, part.path, None
         self._waiting.append((part, value))
-        if type(value) is collections.defaultdict:
-            return (
-                part.kind,
-                part.path,
-                (type(value), value.default_factory if can_pickle(value.default_factory) else None),
-            )
+        if type(value) is collections.defaultdict and can_pickle(value.default_factory):
+            return part.kind, part.path, (type(value), value.default_factory)
         return part.kind, part.path, (type(value),) if part.kind in (DICT, LIST) else self._class_of(value)
 
     def _class_of(self, value: Any) -> type | None:
@@ -243,15 +253,22 @@ class _Writer:
         deleted = [name for name in part.initial if name not in every]
         unchanged = [name for name, one in values.items() if is_simple(one) and one == part.initial.get(name, ...)]
         is_outer = self._parts is not None and part.path in self._parts.outer
-        state = _tensors.state_beyond(value, self._known) if is_outer else ()
+        state = _tensors.state_beyond(value, self._known, is_wrapper(value)) if is_outer else ()
         is_whole = len(values) == len(every) and not is_wrapper(value)
-        return tuple(Attributes(self._class_of(value), values, deleted, unchanged, state, is_whole))
+        return tuple(Attributes(self._class_of(value), values, deleted, unchanged, state, is_whole, items_of(value)))
 
     def _is_stored(self, value: Any, owner: Part) -> bool:
         """Returns false for a hook or an attribute that can't be pickled, such as an open file. The program makes it again."""
         if not (self._is_careful and (owner.kind == STATEFUL or is_code(value))) or id(value) in self._known:
             return True
-        return _tensors.is_module(value) or can_pickle(value, lambda one: id(one) in self._known)
+        if _tensors.is_module(value) or can_pickle(value, lambda one: id(one) in self._known):
+            return True
+        if isinstance(value, types.FunctionType) and is_users(value.__globals__.get("__name__")):
+            raise Misfit(
+                f"The program has put the function {value.__qualname__} into {owner.path} after load, and pickle can't save "
+                "it. Do that before load, or use a function from the top level of a module."
+            )
+        return False
 
 
 def _is_named(cls: type) -> bool:
@@ -274,6 +291,8 @@ class _Reader:
         self._restored: dict[str, Any] = {}
         self._generators: dict[str, tuple[Any, Any]] = {}
         self._has_contents = False
+        # The objects that stay as the program has built them. This is `None` until the attributes are restored again.
+        self._fixed: set[int] | None = None
         if header.is_sharded and is_other_rank:
             raise Misfit("The state has the shards of another rank. Give each rank its own key, as in key=rank.")
         if parts is not None:
@@ -284,21 +303,56 @@ class _Reader:
             storages.place(tensors, devices, is_other_rank)
 
     def read(self, stream: IO[bytes]) -> Any:
+        start = stream.tell()
+        value, states = self._read_once(stream)
+        if self._parts is not None:
+            # An object that holds others comes after them.
+            for target, saved in reversed(states):
+                _tensors.load_state_dict(target, *saved.state)
+            if any(saved.is_whole for _, saved in states):
+                value = self._undo_side_effects(stream, start, self._parts, states)
+        for generator, state in self._generators.values():
+            _generators.restore(generator, state)
+        for target, _ in states:
+            if isinstance(target, Batches):
+                target._restored += self._generators.values()
+        return value
+
+    def _read_once(self, stream: IO[bytes]) -> tuple[Any, list[tuple[Any, Attributes]]]:
+        """Gives each part its attributes. Returns the value, and the objects that also have a `state_dict`."""
         unpickler = new_unpickler(stream)
         unpickler.persistent_load = self._resolve
         value = unpickler.load()
-        later = unpickler.load() if self._has_contents else ()
+        later = unpickler.load()[1] if self._has_contents else ()
         unpickler.memo.clear()
         states = []
         while later:
             contents, later = later
-            states += [(self._restored[path], one) for path, content in contents for one in self._fill(path, content)]
-        # An object's own method has the last word, and those that hold it come after it.
-        for target, state in reversed(states if self._parts else []):
-            _tensors.load_state_dict(target, state)
-        for generator, state in self._generators.values():
-            _generators.restore(generator, state)
-        return value
+            for path, content in contents:
+                if type(content) is list:
+                    set_items(self._restored[path], content)
+                    continue
+                self._fill(path, saved := Attributes(*content))
+                states += [(self._restored[path], saved)] if saved.state else []
+        return value, states
+
+    def _undo_side_effects(
+        self, stream: IO[bytes], start: int, parts: Parts, states: list[tuple[Any, Attributes]]
+    ) -> Any:
+        """A `load_state_dict` can do more than restore, such as copy a model into its target network. So the attributes have the
+        last word, except for those that the program has never changed, in which the method may have noted where to go on.
+        """
+        paths = {id(one): path for path, one in self._restored.items()}
+        for target, saved in states:
+            now = attributes_of(target)
+            noted = {name: now[name] for name in saved.unchanged if name in now and is_simple(now[name])}
+            parts.all[paths[id(target)]].initial.update(noted)
+        self._fixed = {id(self._live[path]) for path, part in parts.all.items() if part.kind == FIXED}
+        self._restored.clear()
+        if self._storages is not None:
+            self._storages.copy_again()
+        stream.seek(start)
+        return self._read_once(stream)[0]
 
     def _resolve(self, reference: Any) -> Any:
         if type(reference) is str:
@@ -329,7 +383,7 @@ class _Reader:
         return live
 
     def _plan_generator(self, path: str, generator: Any, state: Any, is_shared: bool) -> None:
-        """Args: is_shared: True if the saving rank has started this generator from the same seed, as for a common shuffle."""
+        """Ranks share a generator if they have started it from the same seed, as for a common shuffle."""
         if self._is_other_rank and not (self._has_own or is_shared):
             raise Misfit(
                 f"Only another rank has saved {path or repr(generator)}, so this rank would get that one's random numbers. "
@@ -338,22 +392,19 @@ class _Reader:
             )
         self._generators[path] = (generator, state)
 
-    def _fill(self, path: str, content: Any) -> tuple[Any, ...]:
-        """Gives a part its content, and returns its saved `state_dict` if it has one."""
+    def _fill(self, path: str, saved: Attributes) -> None:
         target = self._restored[path]
-        if type(content) is list:
-            target.clear()
-            (target.extend if type(target) is list else target.update)(content)
-            return ()
-        saved = Attributes(*content)
         if self._parts is None and not saved.is_whole:
             raise Misfit(_lacking(path))
+        if self._fixed is not None and saved.state and not saved.is_whole:
+            return
         if saved.cls is not None and saved.cls is not type(target):
             # A lazy module changes its class when it first runs.
             target.__class__ = saved.cls
         slots = slots_of(type(target))
+        keeps_own = self._fixed is not None or (self._is_other_rank and self._parts is not None)
         for name, value in saved.values.items():
-            if self._is_other_rank and self._parts is not None and name in saved.unchanged:
+            if (keeps_own and name in saved.unchanged) or id(value) in (self._fixed or ()):
                 continue
             if name in slots:
                 object.__setattr__(target, name, value)
@@ -361,7 +412,8 @@ class _Reader:
                 vars(target)[name] = value
         for name in saved.deleted:
             getattr(target, "__dict__", {}).pop(name, None)
-        return saved.state
+        if saved.items is not None:
+            set_items(target, saved.items)
 
 
 def _new_copy(kind: str, path: str, detail: Any) -> Any:

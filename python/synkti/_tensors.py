@@ -44,7 +44,7 @@ def is_optimizer(value: Any) -> bool:
 
 def is_replica(value: Any) -> bool:
     """True for what the ranks of a data-parallel training have in common."""
-    return is_module(value) or is_optimizer(value) or (is_tensor(value) and value.requires_grad)
+    return is_module(value) or is_optimizer(value) or (is_tensor(value) and isinstance(value, _torch().nn.Parameter))
 
 
 def is_sharded(value: Any) -> bool:
@@ -62,23 +62,25 @@ def describe(value: Any) -> dict[str, str]:
         groups = enumerate(group["params"] for group in value.param_groups)
         tensors = [(f"parameter {at} of group {index}", one) for index, group in groups for at, one in enumerate(group)]
     shapes = {name: "lazy" if _is_lazy(one) else f"{str(one.dtype)[6:]}{list(one.shape)}" for name, one in tensors}
-    return {"the class": type(value).__name__, **shapes}
+    modules = list(value.named_modules())[1:] if is_module(value) else []
+    return {"the class": type(value).__name__, **{name: type(one).__name__ for name, one in modules}, **shapes}
 
 
 def _is_lazy(tensor: Any) -> bool:
     return type(tensor).__name__ in ("UninitializedParameter", "UninitializedBuffer")
 
 
-def state_beyond(value: Any, known: Container[int]) -> tuple[Any, ...]:
+def state_beyond(value: Any, known: Container[int], is_wrapper: bool) -> tuple[Any, ...]:
     """Returns the object's `state_dict` in a tuple. That is empty if its attributes are all of its state.
 
     Args:
         known: The identities of the tensors that are saved as attributes.
     """
-    stock = _torch().nn.Module if is_module(value) else _torch().optim.Optimizer if is_optimizer(value) else None
-    if stock and all(getattr(type(value), name) is getattr(stock, name) for name in ("state_dict", "load_state_dict")):
-        # An optimizer would also round the loaded state to the type of its parameters.
-        if is_optimizer(value) or all(id(one) in known for one in value.state_dict(keep_vars=True).values()):
+    methods = [getattr(type(value), name) for name in ("state_dict", "load_state_dict")]
+    # PyTorch's own methods only copy attributes. That of an optimizer would also round them to the parameters' type.
+    if all(getattr(one, "__module__", "").startswith("torch.") for one in methods):
+        tensors = value.state_dict(keep_vars=True).values() if is_module(value) else None
+        if not is_wrapper if tensors is None else all(id(one) in known for one in tensors):
             return ()
     return (value.state_dict(),)
 
@@ -253,7 +255,10 @@ class StorageReader:
                     self._placed.append(_bytes_of(home.untyped_storage()).copy_(data))  # type: ignore[union-attr]
                     continue
             self._placed.append(data.to(device, copy=True))
-        self._table = []
+
+    def copy_again(self) -> None:
+        for placed, (_, _, data) in zip(self._placed, self._table):
+            placed.copy_(data)
 
     def get(self, index: int, dtype: Any) -> Any:
         return _torch().storage.TypedStorage(

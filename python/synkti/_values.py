@@ -14,7 +14,7 @@ from collections.abc import Callable, Collection, Iterable
 from pathlib import Path
 from typing import Any
 
-from . import _generators, _ranks, _state, _tensors, _writers
+from . import _batches, _generators, _ranks, _state, _tensors, _writers
 from ._parts import Parts, find_parts
 from ._state import Misfit as Misfit
 
@@ -63,6 +63,11 @@ class SavedValue:
 
     def save(self, value: Any, facts: dict[str, Any], draft_prefix: str) -> None:
         team, rank = self._team, _ranks.rank()
+        for batches in _batches.running():
+            if not any(one._parts and one._parts.has(batches) for one in (self, *_loaded.values())):
+                raise Misfit(
+                    "A resume would repeat this epoch's batches. Add the Batches to the value for load and save."
+                )
         is_whole = team is None or team.begin()
         later = itertools.takewhile(lambda one: one is not self, reversed(_loaded.values()))
         more = {

@@ -69,11 +69,8 @@ def load(default: Any = None, *, key: object = None) -> Any:
     _check_load(_STATE, key, path, "load(default, key=fold) and save(value, key=fold)")
     if directory is None:
         return default
-    try:
+    with _failing():
         return _value(directory, key).load(default, is_saved=path is not None, has_key=key is not None)
-    except _values.Misfit as error:
-        problem = str(error)
-    _fail(problem)
 
 
 def save(value: Any, *, key: object = None) -> None:
@@ -90,7 +87,7 @@ def save(value: Any, *, key: object = None) -> None:
         _name(_STATE, key)
         _warn_once(stacklevel=3)
     else:
-        with _answering():
+        with _answering(), _failing():
             _value(directory, key).save(value, _facts(_STATE, key), _draft_prefix())
             _snapshot(directory)
     if key is None:
@@ -155,6 +152,17 @@ def _last_folder(key: object) -> Path | None:
     if directory is None or not numbers or _writers.is_foreign(directory / _record_name(name)):
         return None
     return directory / f"{name}{max(numbers)}"
+
+
+@contextlib.contextmanager
+def _failing() -> Iterator[None]:
+    try:
+        yield
+    except _values.Misfit as error:
+        problem = str(error)
+    else:
+        return
+    _fail(problem)
 
 
 def _answering() -> contextlib.AbstractContextManager[None]:
@@ -229,9 +237,10 @@ def _check_load(kind: str, key: object, record: Path | None, keyed_form: str) ->
         problem = "synkti.checkpoint was loaded a second time without a key"
         if directory is not None:
             _fail(
-                f"{problem}, so one computation could get the state of another. {advice} "
-                "If this load only reads what the program has just saved, use that value in its place. To finish without "
-                f"repeating the saved work, then add --continue {_continued_id()} to your command."
+                f"{problem}, so one computation could get the state of another.\n"
+                "- If this load only reads what the program has just saved, use that value in its place. To finish without "
+                f"repeating the saved work, add --continue {_continued_id()} to your command.\n"
+                f"- Otherwise: {advice}"
             )
         if kind not in _noted:
             _noted.add(kind)

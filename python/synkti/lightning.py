@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import importlib
 import importlib.util
+import os
 import sys
 import time
 from typing import Any
 
 from . import _trainers, checkpoint
 from ._generators import GLOBAL, of_loader, restore, state_of
-from ._parts import is_stateful
+from ._parts import ATOMS, is_stateful
 
 __all__ = ["SynktiCallback"]
 
@@ -44,8 +45,14 @@ class SynktiCallback(*(one.Callback for one in _MODULES)):  # type: ignore[misc]
         """Returns the value for `ckpt_path`, which is `None` before the first save."""
         return _trainers.last(key, _NAME)
 
-    def on_fit_start(self, trainer: Any, module: Any) -> None:
+    def setup(self, trainer: Any, module: Any, stage: str) -> None:
+        if stage != "fit":
+            return
         self._saved = _trainers.begin(self._key, "ckpt_path")
+        # A logger starts a new version, and in another folder, ModelCheckpoint would forget its best score.
+        for callback, folder in zip(trainer.checkpoint_callbacks, self._saved["folders"] if self._saved else []):
+            if getattr(callback, "dirpath", "") is None and folder and os.path.isdir(folder):
+                callback.dirpath = folder
 
     def on_train_start(self, trainer: Any, module: Any) -> None:
         saved, self._step = self._saved, trainer.global_step
@@ -56,10 +63,12 @@ class SynktiCallback(*(one.Callback for one in _MODULES)):  # type: ignore[misc]
             if not all(map(is_stateful, _loaders(trainer))):
                 _read_again(trainer, self._start, saved["batches"])
             _restore(trainer, saved["generators"])
+            _restore_attributes(module, saved)
 
     def on_train_epoch_start(self, trainer: Any, module: Any) -> None:
         if self._saved is not None:
             _restore(trainer, self._saved["generators"])
+            _restore_attributes(module, self._saved)
             self._saved = None
             # A loop that counts as restarted would keep its old iterator, and skip a step of ReduceLROnPlateau.
             trainer.fit_loop.restarting = False
@@ -96,9 +105,18 @@ class SynktiCallback(*(one.Callback for one in _MODULES)):  # type: ignore[misc]
     def on_fit_end(self, trainer: Any, module: Any) -> None:
         if self._saved is not None:
             restore(GLOBAL, self._saved["generators"][0])
+            _restore_attributes(module, self._saved)
 
     def _save(self, trainer: Any, batches: int) -> None:
-        own = {"generators": _states(trainer), "start": self._start, "batches": batches}
+        module = trainer.lightning_module
+        own = {
+            "generators": _states(trainer),
+            "start": self._start,
+            "batches": batches,
+            "folders": [getattr(one, "dirpath", None) for one in trainer.checkpoint_callbacks],
+            "attributes": {name: _simple_attributes(one) for name, one in module.named_modules()},
+            "frozen": {name: not one.requires_grad for name, one in module.named_parameters()},
+        }
         strategy = trainer.strategy
         with _trainers.saving(self._key, trainer.is_global_zero, strategy.broadcast, strategy.barrier, own) as folder:
             trainer.save_checkpoint(folder / _NAME, weights_only=False)
@@ -114,7 +132,11 @@ def _obstacle(trainer: Any, module: Any) -> str | None:
     # Lightning's own reporters change no result.
     reporters = tuple(getattr(one, name) for one in _MODULES for name in ("ProgressBar", "LearningRateMonitor"))
     others = [one for one in trainer.callbacks if not isinstance(one, (SynktiCallback, *reporters))]
-    hooks = [(module, "on_train_epoch_end"), *((one, "on_train_epoch_start") for one in (module, *others))]
+    hooks = [
+        (module, "on_train_start"),
+        (module, "on_train_epoch_end"),
+        *((one, "on_train_epoch_start") for one in (module, *others)),
+    ]
     for owner, name in hooks:
         if getattr(type(owner), name).__qualname__.partition(".")[0] not in ("ModelHooks", "Callback"):
             return f"{type(owner).__name__}.{name} may depend on the whole epoch"
@@ -136,6 +158,18 @@ def _read_again(trainer: Any, start: list[Any], batches: int) -> None:
         next(fetcher)
     # Lightning adds the saved batches itself.
     fetcher.fetched -= batches
+
+
+def _simple_attributes(module: Any) -> dict[str, Any]:
+    return {name: one for name, one in vars(module).items() if type(one) in ATOMS and not name.startswith("_")}
+
+
+def _restore_attributes(module: Any, saved: dict[str, Any]) -> None:
+    """Lightning's checkpoint lacks counters, modes, and frozen parameters."""
+    for name, one in module.named_modules():
+        vars(one).update(saved["attributes"].get(name, {}))
+    for name, one in module.named_parameters():
+        one.requires_grad_(not saved["frozen"].get(name, not one.requires_grad))
 
 
 def _loaders(trainer: Any) -> list[Any]:

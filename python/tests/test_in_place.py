@@ -1,9 +1,11 @@
 """`load` restores the objects of its default. test_pytorch.py has those of PyTorch."""
 
+import collections
 import dataclasses
 import pickle
 import random
 import threading
+import types
 
 import numpy
 import pytest
@@ -94,12 +96,66 @@ def test_another_class_is_an_error(restart):
         load((0, Counter()))
 
 
-def test_a_plain_pickle_is_restored_in_place(restart, project):
+def test_a_plain_pickle_leaves_a_template_alone(restart, project):
     old = Plain()
     old.count = 7
-    (project / "synkti-state.pickle").write_bytes(pickle.dumps((3, old, [old])))
-    step, counter, listed = load((0, new := Plain(), []))
-    assert (step, new.count) == (3, 7) and counter is listed[0] is new
+    (project / "synkti-state.pickle").write_bytes(pickle.dumps((3, old)))
+    step, counter = load((0, template := Plain()))
+    assert (step, counter.count, template.count) == (3, 7, 0)
+
+
+class Agent(dict):
+    """Its `load_state_dict` does more than restore, and notes where to go on."""
+
+    def __init__(self, settings):
+        self.online, self.target, self.skips, self.seen, self.settings = 0, -1, 0, collections.deque(), settings
+
+    def state_dict(self):
+        return self.online, list(self.seen)
+
+    def load_state_dict(self, state):
+        self.online = self.target = self.skips = state[0]
+        self.seen.extend(state[1])
+
+
+def test_what_the_program_has_changed_outlasts_the_side_effects_of_a_load(restart):
+    for step in range(1, 4):
+        restart()
+        agent = load(Agent(settings := types.SimpleNamespace(rate=0)))
+        assert (agent.online, agent.skips, settings.rate, len(agent), len(agent.seen)) == (step - 1,) * 5
+        assert agent.target == (7 if step > 1 else -1) and agent.settings is settings
+        agent.online, agent.target, agent[step], settings.rate = step, 7, None, step
+        agent.seen.append(step)
+        save(agent)
+
+
+class Tap:
+    calls = 0
+
+    def hook(self):
+        self.calls += 1
+
+
+def test_a_hook_stays_a_method_of_the_programs_object(restart):
+    for calls in (1, 2):
+        restart()
+        counter, tap = Plain(), Tap()
+        counter.hooks = {0: tap.hook}
+        load(counter).hooks[0]()
+        assert tap.calls == calls
+        save(counter)
+
+
+def test_a_save_refuses_what_a_resume_would_lose(restart):
+    counter = load((0, Plain()))[1]
+    with pytest.raises(RuntimeError, match=r"object in value\[1\].*Save the object itself"):
+        save((1, counter.state_dict()))
+    for _ in Batches([1]):
+        with pytest.raises(RuntimeError, match="Add the Batches"):
+            save((1, counter))
+    counter.scale = lambda x: x
+    with pytest.raises(RuntimeError, match="<lambda> into value.1. after load"):
+        save((1, counter))
 
 
 def test_a_plain_value_stays_a_plain_pickle(restart, project):
@@ -153,8 +209,11 @@ def test_generators_go_on_only_if_the_program_passes_them(restart):
 
 
 class Shuffled:
+    def __init__(self):
+        self.rng = random.Random(0)
+
     def __iter__(self):
-        return ((index, random.random()) for index in random.sample(range(4), 4))
+        return ((index, random.random(), self.rng.random()) for index in random.sample(range(4), 4))
 
 
 @pytest.mark.parametrize("stop", range(1, 9))
@@ -163,6 +222,7 @@ def test_batches_go_on_within_an_epoch(restart, stop):
         random.seed(0)
         first, seen, batches, _ = load((0, [], Batches(Shuffled()), generators), key=key)
         for epoch in range(first, 2):
+            random.random()
             for index, batch in batches:
                 seen.append((index, batch, random.random()))
                 if len(seen) == stop:

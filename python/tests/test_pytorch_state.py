@@ -51,7 +51,7 @@ def parametrized_and_hooked():
     model.register_forward_hook(lambda _, __, output: 2 * output)
     optimizer = adam(model)
     yield model, optimizer
-    model[0].register_forward_hook(lambda _, __, output: output + 1)
+    model.compile(backend="eager")
     yield lambda _: learn(model, optimizer)
 
 
