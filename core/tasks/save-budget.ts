@@ -1,6 +1,7 @@
 /**
  * Decides whether the next `synkti.checkpoint.save` gets a snapshot, and how long the program may wait for it. The manual
- * promises that waiting costs at most 10% of the program's time plus two seconds. These limits leave room for its polling.
+ * promises that waiting costs at most 10% of the program's time plus ten seconds, apart from one snapshot in each checkpoint
+ * interval. These limits leave room for its polling.
  */
 import { MINUTE_MS, SECOND_MS } from '../units.ts';
 
@@ -10,11 +11,14 @@ export interface SaveCosts {
   readonly waitedMs: number;
   /** How long the last snapshot took, also if the program has not waited for its end. */
   readonly lastMs: number;
+  /** When that snapshot ended, since the program's start. */
+  readonly endedMs: number;
 }
 
-export const NO_SAVES: SaveCosts = { count: 0, waitedMs: 0, lastMs: 0 };
+export const NO_SAVES: SaveCosts = { count: 0, waitedMs: 0, lastMs: 0, endedMs: 0 };
 
-const INITIAL_MS = 1_800;
+/** With this much, a short program gets all its snapshots on a busy machine too. */
+const INITIAL_MS = 9_000;
 const SHARE = 0.08;
 /** A snapshot that outlasts the program's patience is wasted, so the next one gets this multiple of the last one's time. */
 const MARGIN = 1.25;
@@ -26,16 +30,25 @@ const MAX_PATIENCE_MS = 10 * MINUTE_MS;
 const URGENT_PATIENCE_MS = 2 * MINUTE_MS;
 
 /** Returns how long a save may wait now. With 0, it gets no snapshot. */
-export function patienceMs({ count, waitedMs, lastMs }: SaveCosts, elapsedMs: number, isUrgent: boolean): number {
+export function patienceMs(costs: SaveCosts, elapsedMs: number, intervalMs: number, isUrgent: boolean): number {
+  const { count, waitedMs, lastMs, endedMs } = costs;
   if (isUrgent) return URGENT_PATIENCE_MS;
+  // However slow the last snapshot was, the user has asked for one in each interval.
+  if (count > 0 && elapsedMs - endedMs >= intervalMs) return MAX_PATIENCE_MS;
   const leftMs = Math.min(MAX_PATIENCE_MS, Math.floor(INITIAL_MS + SHARE * elapsedMs - waitedMs));
   const isTooOften = count >= BURST + (PER_SECOND * elapsedMs) / SECOND_MS;
   return isTooOften || leftMs < Math.min(MAX_PATIENCE_MS, MARGIN * lastMs) ? 0 : leftMs;
 }
 
 /** Adds a snapshot that took this long, while the program had this much patience. */
-export const withSnapshot = ({ count, waitedMs }: SaveCosts, tookMs: number, patience: number): SaveCosts => ({
+export const withSnapshot = (
+  { count, waitedMs }: SaveCosts,
+  tookMs: number,
+  patience: number,
+  endedMs: number,
+): SaveCosts => ({
   count: count + 1,
   waitedMs: waitedMs + Math.min(tookMs, patience),
   lastMs: tookMs,
+  endedMs,
 });

@@ -3,26 +3,49 @@
  * half written, and a program that skips existing files takes it for finished. That is a guess, so these rules leave out the
  * files that correct programs abandon. Paths start at the checkpoint's folder.
  */
-import type { UnfinishedFile } from './queue/checkpoints/checkpoint-details.ts';
+import { HOUR_MS, MINUTE_MS } from '../units.ts';
+import { isLog, isTemporary, type OpenMode } from './open-files.ts';
 
-/** How a task has a file open, from the most harmless way on. `errors` means that it is a process's stderr. */
-export const OPEN_MODES = ['errors', 'append', 'update', 'write'] as const;
-export type OpenMode = (typeof OPEN_MODES)[number];
+export const mayBeBroken = (path: string, mode: OpenMode): boolean =>
+  (mode === 'write' || mode === 'stream') && !isLog(path) && !isTemporary(path);
 
-export const isLog = (path: string): boolean =>
-  /(^|[/._-])(log|logs|logfile|std(out|err))($|[/._-])|\.(err|wandb)$|\btfevents\b|(^|\/)(nohup|slurm-\d+)\.out$/i.test(
-    path,
-  );
+export interface FileOrigin {
+  /** When the execution started, and when it created the file, in ms since 1970. */
+  readonly startedMs: number;
+  readonly createdMs: number;
+  /** The IDs of the execution's processes. */
+  readonly pids: readonly number[];
+}
 
-export const isTemporary = (path: string): boolean =>
-  /(^|\/)(\.|tmp)|(^|[/._-])te?mp($|[/.])|\.(new|part|partial|incomplete|lock|pid|swp)$|-journal$|~$/i.test(path);
+const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec'];
+/** Matches a random UUID, and the folder that Lightning numbers anew at each start. */
+const FRESH_NAME =
+  /(?<![\da-f])[\da-f]{8}-?[\da-f]{4}-?4[\da-f]{3}-?[89ab][\da-f]{3}-?[\da-f]{12}(?![\da-f])|\/version_\d+\//;
+/** A program names its folder within this time of its start. */
+const START_MINUTES = 30;
+/** Smaller numbers are more often an index than a process ID. */
+const MIN_PID = 300;
+/** The offsets of all time zones from UTC, apart from the few with a quarter of an hour. */
+const ZONES_MS = Array.from({ length: 53 }, (_, index) => ((index - 24) * HOUR_MS) / 2);
 
-export const mayBeBroken = (path: string, bytes: number, mode: OpenMode): boolean =>
-  mode === 'write' && bytes > 0 && !isLog(path) && !isTemporary(path);
+/** True if no later execution will use this path, because it has the time, a process ID, or a random ID of this one. */
+export function belongsToExecution(path: string, { startedMs, createdMs, pids }: FileOrigin): boolean {
+  const numbers = path.match(/\d+/g) ?? [];
+  const isOwnTime = (ms: number): boolean => ms > startedMs - MINUTE_MS && ms < createdMs + MINUTE_MS;
+  const isOwnNumber = (text: string): boolean =>
+    (Number(text) >= MIN_PID && pids.includes(Number(text))) ||
+    ([10, 13, 16, 19].includes(text.length) && isOwnTime(Number(text.slice(0, 10)) * 1_000));
+  if (FRESH_NAME.test(`/${path}`) || numbers.some(isOwnNumber)) return true;
 
-/**
- * Returns the paths of those files that a program which has succeeded may have taken for finished. Many programs start a new folder
- * in each execution, and leave the old one behind. The top folder is never such a one.
- */
-export const brokenPaths = (untouched: readonly UnfinishedFile[]): string[] =>
-  untouched.flatMap(({ path, isFolderWritten }) => (isFolderWritten || !path.includes('/') ? path : []));
+  const digits = MONTHS.reduce(
+    (text, month, index) => text.replaceAll(month, String(index + 1).padStart(2, '0')),
+    path.toLowerCase(),
+  ).replace(/\D/g, '');
+  const early = Array.from({ length: START_MINUTES }, (_, index) => startedMs + index * MINUTE_MS).filter(isOwnTime);
+  const isNamed = (ms: number): boolean => {
+    const [year, month, day, hour, minute] = new Date(ms).toISOString().split(/\D/);
+    return [`${month}${day}`, `${day}${month}`, year].some((date) => digits.includes(`${date}${hour}${minute}`));
+  };
+  const moments = digits.length < 8 ? [] : [...early, createdMs - MINUTE_MS, createdMs];
+  return moments.some((ms) => ZONES_MS.some((offsetMs) => isNamed(ms + offsetMs)));
+}

@@ -8,17 +8,17 @@ import hashlib
 import mmap
 import os
 import re
-import stat
 import sys
 from pathlib import Path
-from typing import NamedTuple
 
 _RANK_VARIABLES = ("RANK", "LOCAL_RANK", "OMPI_COMM_WORLD_RANK", "PMIX_RANK", "PMI_RANK")
 # The limits of resident memory with which agent/tasks/program/command-marks.ts marks a command start here.
 _MIN_COMMAND_MARK = 1 << 40
 _MAX_PIPELINE = 8
-# These write at once what they read.
-_UNBUFFERED = ("cat", "tee")
+# core/tasks/open-files.ts has the same pattern.
+_LOG = re.compile(
+    r"(?i)(^|[/._-])(log|logs|logfile|std(out|err))($|[/._-])|\.(err|wandb)$|\btfevents\b|(^|/)(nohup|slurm-\d+)\.out$"
+)
 
 
 class Computation:
@@ -120,51 +120,34 @@ def _is_repeated(path: Path, start: int) -> bool:
         return earlier.find(file.read()) >= 0
 
 
-class Redirection(NamedTuple):
-    path: Path
-    is_appended: bool
-    # A program of the pipeline that can hold lines back, so that a checkpoint would miss them.
-    holder: str | None = None
+def emptied_output(saved: Path) -> Path | None:
+    """Returns a file of results in the saved folder that gets this process's output, and that its command has emptied.
 
-
-def redirection(saved: Path) -> Redirection | None:
-    """Returns the file in the saved folder that gets this process's output.
-
-    It follows a pipeline to its end. A log that also gets the errors doesn't count. It finds nothing without /proc.
+    It follows a pipeline to its end. It finds nothing without /proc.
     """
-    process, holder = Path("/proc/self"), None
+    process = Path("/proc/self")
     with contextlib.suppress(OSError):
         errors = (process / "fd/2").stat()
         for _ in range(_MAX_PIPELINE):
-            output, path = (process / "fd/1").stat(), Path(os.readlink(process / "fd/1"))
-            if os.path.samestat(output, errors):
+            output = process / "fd/1"
+            if os.path.samestat(output.stat(), errors):
                 break
-            if stat.S_ISREG(output.st_mode) and saved.resolve() in path.parents:
-                return Redirection(path, _is_appended(process, "1"), None if path.suffix == ".log" else holder)
-            reader = _reader_of(str(path)) if stat.S_ISFIFO(output.st_mode) else None
+            is_tee = (process / "comm").read_text().strip() == "tee"
+            for link in (process / "fd").iterdir() if is_tee else [output]:
+                path = Path(os.readlink(link))
+                is_saved = link.name not in ("0", "2") and saved.resolve() in path.parents and link.is_file()
+                if is_saved and not _LOG.search(str(path.relative_to(saved.resolve()))) and not _is_appended(link):
+                    return path
+            reader = _reader_of(os.readlink(output)) if output.is_fifo() else None
             if reader is None:
                 break
             process = reader
-            name = (process / "comm").read_text().strip()
-            holder = holder or (None if name in _UNBUFFERED else name)
-            if name == "tee" and (written := _written_by_tee(process, saved, holder)):
-                return written
     return None
 
 
-def _is_appended(process: Path, descriptor: str) -> bool:
-    flags = (process / "fdinfo" / descriptor).read_text().partition("flags:")[2].split()[0]
+def _is_appended(link: Path) -> bool:
+    flags = (link.parent.with_name("fdinfo") / link.name).read_text().partition("flags:")[2].split()[0]
     return int(flags, 8) & os.O_APPEND != 0
-
-
-def _written_by_tee(process: Path, saved: Path, holder: str | None) -> Redirection | None:
-    """Returns a file other than a log that `tee` writes from its beginning, or for which lines are held back."""
-    for link in (process / "fd").iterdir():
-        path = Path(os.readlink(link))
-        is_result = int(link.name) > 2 and saved.resolve() in path.parents and path.suffix != ".log"
-        if is_result and (holder or not _is_appended(process, link.name)):
-            return Redirection(path, _is_appended(process, link.name), holder)
-    return None
 
 
 def _reader_of(pipe: str) -> Path | None:

@@ -51,7 +51,7 @@ def load(default: Any = None, *, key: object = None) -> Any:
     directory. Your script's global variables and random generators are not restored.
 
     It raises `RuntimeError` if a second computation of the task loads the state without a key, or if the shell's `>`
-    or a pipe would lose lines of a file of results whenever the task resumes.
+    or `tee` would empty a file of results whenever the task resumes.
 
     Args:
         key: Identifies one of several independent states, such as one per cross-validation fold. It can be a string,
@@ -74,8 +74,10 @@ def save(value: Any, *, key: object = None) -> None:
     The save is atomic: if it fails, the previous value is kept.
 
     It flushes Python's open files, and waits until the node has a snapshot of the task's files. Nothing that this process
-    writes afterwards is in that snapshot. If saves are frequent, the node skips some, so that waiting costs at most 10% of
-    the program's time plus two seconds. It uploads the latest snapshot periodically, and at an interruption or a failure.
+    writes afterwards is in that snapshot. If saves are frequent, the node skips some, so that waiting costs about 10% of
+    the program's time plus ten seconds. It uploads the latest snapshot periodically, and at an interruption or a failure.
+
+    A save is no checkpoint while a file is incomplete, so commit transactions and close compressed files first.
     """
     directory, name = _directory(), _name(_STATE, key)
     if directory is None:
@@ -179,7 +181,7 @@ def _check_load(kind: str, key: object, record: Path | None, keyed_form: str) ->
     facts = {} if record is None else _writers.read_facts(record)
     if directory is not None:
         _announce(_marker().parent)
-        _check_output(directory, facts)
+        _check_output(directory)
         if record is not None:
             _guards.resume_output(_marker().parent, has_key=key is not None)
     if key is not None:
@@ -203,45 +205,24 @@ def _check_load(kind: str, key: object, record: Path | None, keyed_form: str) ->
         _fail(f"Another turn of the shell's loop has saved synkti.checkpoint without a key. {advice}")
 
 
-def _check_output(directory: Path, facts: dict[str, Any]) -> None:
-    """Raises if the file that gets the program's output would lose lines at a resume."""
-    output = _output(directory)
-    if output is None:
-        return
-    path, is_appended, holder = output
-    if holder is not None:
-        _fail(
-            f"{holder} can hold back lines for {path.name}, which would be lost whenever the task resumes. "
-            f"Append the program's output to a file with >>, and run {holder} on that file afterwards."
-        )
-    if not is_appended:
+@functools.lru_cache(maxsize=None)
+def _check_output(directory: Path) -> None:
+    """Raises now if the command would empty a file of results at a resume, when the node would fail the task."""
+    path = _guards.emptied_output(directory.parent if directory.name == _PRIVATE else directory)
+    if path is not None:
         _fail(
             f"The command empties {path.name} whenever the task resumes, so its earlier lines would be lost. "
             "Use >> instead of >, or tee -a instead of tee."
         )
-    name, size = facts.get("output", (None, 0))
-    if name == path.name and path.stat().st_size < size and facts.get("task") == os.environ["SYNKTI_TASK_ID"]:
-        _fail(
-            f"{name} has lost lines since the last save. Let the command write to it only with >>, and not delete it."
-        )
-
-
-@functools.lru_cache(maxsize=None)
-def _output(directory: Path) -> _guards.Redirection | None:
-    return _guards.redirection(directory.parent if directory.name == _PRIVATE else directory)
 
 
 def _record(kind: str, key: object) -> bytes:
     """Returns the bytes that follow a state: what a later load has to know about this process."""
-    directory = _directory()
     facts: dict[str, Any] = {}
     if key is None and _computations[kind].callers:
         facts["loads"] = len(_computations[kind].callers)
     if key is None and _guards.turn_of_loop():
         facts["turn"] = _guards.turn_of_loop()
-    output = directory and _output(directory)
-    if output and output[0].exists():
-        facts.update(output=(output[0].name, output[0].stat().st_size), task=os.environ["SYNKTI_TASK_ID"])
     return _writers.record(facts)
 
 

@@ -21,7 +21,6 @@ import { manifestKey } from '@synkti/core/tasks/queue/keys';
 import { MAX_MANIFEST_TEXT } from '@synkti/core/tasks/queue/parse';
 import { type CheckpointRef, type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
 import { isSave, selectEarlier, without } from '@synkti/core/tasks/resume';
-import { brokenPaths } from '@synkti/core/tasks/unfinished-files';
 import type { Versions } from '@synkti/core/tasks/versions/versions';
 import type { WorkerEvent } from '@synkti/core/tasks/worker/port';
 import { messageOf } from '@synkti/core/text/error-message';
@@ -124,6 +123,8 @@ export class Checkpoints {
   /** The files that the next execution must write again, which no save has from now on. */
   #broken: readonly string[] = [];
   #versions: Versions | undefined;
+  /** When a signal or an error ended the program, in ms since 1970, or null if none has. */
+  #killedMs: number | null = null;
   readonly #startedMs = Date.now();
   /** The states that the last save stored, or those that the task started from. */
   #storedStates: StoredStates;
@@ -176,6 +177,10 @@ export class Checkpoints {
     this.#isDraining = true;
   }
 
+  onProgramKilled(): void {
+    this.#killedMs = Date.now();
+  }
+
   onProgramEnded(): void {
     this.#source.onProgramEnded();
   }
@@ -190,7 +195,7 @@ export class Checkpoints {
    */
   async findBroken(): Promise<readonly string[]> {
     const scan = this.#unfinished.isEmpty ? null : await this.#source.measure();
-    this.#broken = scan === null ? [] : brokenPaths(this.#unfinished.untouchedIn(scan));
+    this.#broken = scan === null ? [] : this.#unfinished.untouchedIn(scan);
     if (this.#broken.length > 0) this.#source.onProgramSucceeded(false);
     return this.#broken;
   }
@@ -451,7 +456,10 @@ export class Checkpoints {
     const { emptyFolders, links } = snapshot.scan;
     const restoredDoneMs = this.#options.origin?.checkpoint.doneMs ?? 0;
     const changedAfterMs = Math.max(0, Number(snapshot.changedNs / NS_PER_MS) - this.#startedMs);
-    const unfinished = this.#unfinished.listFor(snapshot);
+    const unfinished = this.#unfinished
+      .listFor(snapshot)
+      .flatMap((path) => (this.#broken.includes(path) ? [] : { path }));
+    const cutOffMs = snapshot.marker === null ? (snapshot.takenMs ?? this.#killedMs) : null;
     const state = {
       files: files.map(({ entry }) => entry),
       emptyFolders,
@@ -460,6 +468,7 @@ export class Checkpoints {
         ...checkpointDetails(snapshot, this.#options.overlay),
         ...(this.#versions && { versions: this.#versions }),
         ...(unfinished.length > 0 && { unfinished }),
+        ...(cutOffMs !== null && { cutOffUs: cutOffMs * 1_000 }),
       },
     };
     return {

@@ -10,9 +10,16 @@ import { openRegularFileSync } from '../files/open-folder.ts';
 import type { FolderScan } from '../files/scan.ts';
 import { type FolderPaths, TaskFolder } from '../files/task-folder.ts';
 
+interface Ends {
+  readonly digest: string;
+  readonly isDistinctive: boolean;
+}
+
 interface Sample {
   readonly file: FileInfo;
-  readonly digest: string | null;
+  readonly ends: Ends | null;
+  /** A file that was rewritten once stays so. */
+  readonly history: 'new' | 'grown' | 'rewritten';
   /** The change time of the oldest version that this one only extends. */
   readonly sinceNs: bigint;
 }
@@ -33,7 +40,7 @@ export class GrowingFiles {
   }
 
   /** Samples the files of a scan that changed last, and forgets all others. */
-  observe(scan: FolderScan): void {
+  observe(scan: Pick<FolderScan, 'files'>): void {
     const recent = [...scan.files.values()].sort((a, b) => Number(b.changedNs - a.changedNs)).slice(0, MAX_FILES);
     this.#samples = new Map(recent.map((file) => [file.path, this.#sample(file)]));
   }
@@ -44,17 +51,26 @@ export class GrowingFiles {
     return sample !== undefined && sample.sinceNs < changedNs && sample.sinceNs <= timeNs;
   }
 
+  /** Tells how a file has changed in all observed scans. */
+  historyOf({ path }: FileInfo): Sample['history'] {
+    return this.#samples.get(path)?.history ?? 'new';
+  }
+
   #sample(file: FileInfo): Sample {
     const earlier = this.#samples.get(file.path);
     if (earlier !== undefined && hasSameMetadata(earlier.file, file)) return earlier;
-    const isLonger =
-      earlier !== undefined && identityOf(earlier.file) === identityOf(file) && earlier.file.bytes < file.bytes;
-    const hasGrown = isLonger && earlier.digest !== null && earlier.digest === this.#digestAt(earlier.file.bytes, file);
-    return { file, digest: this.#digestAt(file.bytes, file), sinceNs: hasGrown ? earlier.sinceNs : file.changedNs };
+    const sample = { file, ends: this.#endsAt(file.bytes, file), sinceNs: file.changedNs };
+    if (earlier?.ends == null) return { ...sample, history: earlier?.history ?? 'new' };
+    if (earlier.ends.digest !== this.#endsAt(earlier.file.bytes, file)?.digest)
+      return { ...sample, history: 'rewritten' };
+    if (earlier.file.bytes === file.bytes || !earlier.ends.isDistinctive)
+      return { ...sample, history: earlier.history };
+    const sinceNs = identityOf(earlier.file) === identityOf(file) ? earlier.sinceNs : file.changedNs;
+    return { ...sample, sinceNs, history: earlier.history === 'rewritten' ? 'rewritten' : 'grown' };
   }
 
-  /** Returns the digest of both ends of the bytes before a position, or null if they are unreadable or not distinctive. */
-  #digestAt(position: number, file: FileInfo): string | null {
+  /** Returns the digest of both ends of the bytes before a position, or null if they are unreadable. */
+  #endsAt(position: number, file: FileInfo): Ends | null {
     const folder = new TaskFolder(this.#paths);
     const closers = [() => folder.close()];
     try {
@@ -67,7 +83,9 @@ export class GrowingFiles {
         readSync(fd, start, 0, start.length, 0) === start.length &&
         readSync(fd, end, 0, end.length, position - end.length) === end.length;
       const isDistinctive = end.length >= MIN_BYTES || end.at(-1) === NEWLINE;
-      return isComplete && isDistinctive ? createHash('sha256').update(start).update(end).digest('base64') : null;
+      return isComplete
+        ? { digest: createHash('sha256').update(start).update(end).digest('base64'), isDistinctive }
+        : null;
     } catch {
       return null;
     } finally {

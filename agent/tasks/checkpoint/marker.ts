@@ -27,14 +27,17 @@ export async function readMarker(path: string): Promise<Marker | null> {
 }
 
 /** Reads the start of a file in the marker's folder. Returns null if it does not exist. @throws if it is unreadable */
-export function readTaskFile(path: string): (Omit<Marker, 'progress'> & { readonly text: string }) | null {
+export function readTaskFile(
+  path: string,
+  maxBytes = MAX_MARKER_BYTES,
+): (Omit<Marker, 'progress'> & { readonly text: string }) | null {
   let folder: OpenFolder | null = null;
   try {
     folder = new OpenFolder(dirname(path));
     // A snapshot must end before the task writes again, and each asynchronous call would wait for a free core twice.
     const { fd, stats } = openRegularFileSync(folder.entryPath(toRaw(basename(path))));
     try {
-      const text = readRange(fd, 0, MAX_MARKER_BYTES).toString('utf8');
+      const text = readRange(fd, 0, Math.min(maxBytes, Number(stats.size))).toString('utf8');
       return { id: `${stats.ino}:${stats.ctimeNs}`, changedNs: stats.ctimeNs, text };
     } finally {
       closeSync(fd);

@@ -5,6 +5,8 @@
  *     offer          The number of the next snapshot, and how many ms a program may wait for it. With 0, it does not ask.
  *     request        The program replaces it with that number and the ms that it has spent, and waits for the next number.
  *     withdrawn-N    The program has stopped waiting for snapshot N, which may therefore have its later writes.
+ *     skipped-N      The program has saved without asking, before snapshot N.
+ *     open-*         What a waiting process knows about its open files: see save-review.ts.
  *     exact          The program has called `load` or `save`, so only the files at a save may become a checkpoint.
  *     problem        Why the task must fail, whatever its exit code is.
  *
@@ -32,6 +34,7 @@ const LATENCY_SHARE = 0.05;
 export class SaveRequests {
   readonly #folder: string;
   readonly #offer: number;
+  readonly #intervalMs: number;
   readonly #startedMs = performance.now();
   #turn = 1;
   #costs = NO_SAVES;
@@ -43,7 +46,8 @@ export class SaveRequests {
   #timer: NodeJS.Timeout | undefined;
 
   /** None of the task's processes may be running yet. */
-  constructor(markerFolder: string) {
+  constructor(markerFolder: string, intervalMs: number) {
+    this.#intervalMs = intervalMs;
     this.#folder = markerFolder;
     this.#offer = openSync(join(markerFolder, 'offer'), 'wx', 0o644);
     this.#writeOffer();
@@ -52,6 +56,11 @@ export class SaveRequests {
   /** True once the program has called `load` or `save`. */
   get isExact(): boolean {
     return this.#has('exact');
+  }
+
+  /** True if the program's last save has got no snapshot. */
+  get hasSkippedLast(): boolean {
+    return [`skipped-${this.#turn}`, `withdrawn-${this.#turn - 1}`].some((name) => this.#has(name));
   }
 
   /** Returns why the library has refused to load a state, or null if it has not. */
@@ -101,7 +110,7 @@ export class SaveRequests {
         request = latest;
       }
       const tookMs = (performance.now() - sinceMs) * (1 + LATENCY_SHARE) + LATENCY_MS;
-      this.#costs = withSnapshot(this.#costs, tookMs, this.#patienceMs);
+      this.#costs = withSnapshot(this.#costs, tookMs, this.#patienceMs, performance.now() - this.#startedMs);
       this.#turn++;
       this.#writeOffer();
     }
@@ -119,7 +128,7 @@ export class SaveRequests {
 
   #writeOffer(): void {
     if (this.#isClosed) return;
-    this.#patienceMs = patienceMs(this.#costs, performance.now() - this.#startedMs, this.#isUrgent);
+    this.#patienceMs = patienceMs(this.#costs, performance.now() - this.#startedMs, this.#intervalMs, this.#isUrgent);
     try {
       writeSync(this.#offer, `${this.#turn} ${this.#patienceMs}`.padEnd(OFFER_BYTES), 0);
     } catch {

@@ -22,6 +22,8 @@ import { Interference } from './staging.ts';
 export interface SnapshotError extends ScanError, Pick<SaveProblem, 'isRestless'> {
   /** The marker whose state the folder no longer holds, if that is the problem. */
   readonly missedMarker?: Marker;
+  /** True if the snapshot was taken, but did not pass its review. */
+  readonly isRefused?: true;
 }
 
 interface SelectorPaths {

@@ -90,7 +90,7 @@ export class SnapshotKeeper {
 
   /** Takes a snapshot for a waiting program. Returns null if that has stopped waiting, and may have written on. */
   async takeAwaited(request: Marker, isAwaited: () => boolean): Promise<SnapshotResult | null> {
-    const result = await this.#snapshots.take({ uploadedFiles: this.#uploadedFiles, awaited: request });
+    const result = await this.#snapshots.take({ uploadedFiles: this.#uploadedFiles, awaited: request, isAwaited });
     if (result.ok && !isAwaited()) this.#deleteIfUnused(result.value);
     // A program that has written on explains a disturbed snapshot, but not a folder that breaks a rule.
     if (!isAwaited() && (result.ok || result.error.isTransient)) return null;
@@ -252,7 +252,7 @@ export class SnapshotKeeper {
       this.#cooldownEndMs = endMs + cooldownMs;
     if (!result.ok && result.error.missedMarker !== undefined) {
       this.#lastMiss = result;
-      this.#misses += 1;
+      if (!result.error.isRefused) this.#misses += 1;
     } else if (result.ok && result.value.marker !== null) {
       this.#misses = result.value.lateChanges.length === 0 ? 0 : this.#misses + 1;
       this.#keep(result.value);

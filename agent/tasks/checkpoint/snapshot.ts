@@ -16,7 +16,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failure, type Result, success } from '@synkti/core/result';
 import { isDraft } from '@synkti/core/tasks/marked-state';
-import type { OpenMode } from '@synkti/core/tasks/unfinished-files';
+import { openModes, type TaskProcess } from '@synkti/core/tasks/open-files';
 import { MIB, SECOND_MS } from '@synkti/core/units';
 import { serialQueue } from '../../base/serial-queue.ts';
 import { deletedIn, type Touched } from '../files/baseline.ts';
@@ -31,8 +31,8 @@ import { laterStateOf } from './later-state.ts';
 import { isWalIndex } from './live-database.ts';
 import { type Marker, readMarker } from './marker.ts';
 import { atOneMoment, type Mapping, withSymlinks } from './moment.ts';
-import { StateSelector } from './select-state.ts';
-import type { Snapshot, SnapshotOptions, SnapshotRequest, SnapshotResult } from './snapshot-types.ts';
+import { type SnapshotError, StateSelector } from './select-state.ts';
+import type { CaptureFacts, Snapshot, SnapshotOptions, SnapshotRequest, SnapshotResult } from './snapshot-types.ts';
 import {
   CLOCK_TICK_MS,
   Interference,
@@ -44,7 +44,10 @@ import {
 } from './staging.ts';
 import { verifyUnchanged } from './unchanged.ts';
 
+type Captured = Result<Snapshot & CaptureFacts, SnapshotError>;
+
 const MAX_ATTEMPTS = 5;
+const REVIEW_RETRY_MS = 5;
 const TMPFS_MAGIC = 0x01021994;
 /** A file that has not changed for this long is probably finished. */
 const FINISHED_MS = 2 * SECOND_MS;
@@ -77,7 +80,7 @@ export class Snapshots {
   readonly #stagings = new Set<Staging>();
   readonly #selector: StateSelector;
   #writers: Writers;
-  readonly #listOpenFiles: () => Iterable<readonly [identity: string, mode: OpenMode]>;
+  readonly #listProcesses: (sinceMs?: number) => readonly TaskProcess[];
   #isDraining = false;
   #skipsOutsideLinks = false;
   readonly #busyFiles = new BusyFiles();
@@ -99,7 +102,7 @@ export class Snapshots {
   constructor(paths: SnapshotOptions, writers = HIDDEN_WRITERS) {
     this.#paths = paths;
     this.#writers = writers;
-    this.#listOpenFiles = () => writers.openFiles?.() ?? [];
+    this.#listProcesses = (sinceMs) => writers.processes?.(sinceMs) ?? [];
     this.#selector = new StateSelector(paths);
   }
 
@@ -112,7 +115,25 @@ export class Snapshots {
 
   /** Takes a snapshot after those that were requested earlier. It never rejects. */
   take(request: SnapshotRequest): Promise<SnapshotResult> {
-    return this.#enqueue(() => this.#takeWithRetries(request));
+    return this.#enqueue(async () => {
+      const { review } = this.#paths;
+      for (const startMs = performance.now(); ; await sleep(REVIEW_RETRY_MS + (performance.now() - startMs) / 2)) {
+        const taken = await this.#takeWithRetries(request);
+        if (!taken.ok || review === undefined) return taken;
+        const { scanned, isMapped, ...snapshot } = taken.value;
+        const reviewed = await review(snapshot, {
+          ...request,
+          scanned,
+          isMapped,
+          paths: this.#paths,
+          growingFiles: this.#selector.growingFiles,
+          hasProgramEnded: this.#writers === NO_WRITERS,
+          elapsedMs: performance.now() - startMs,
+        }).catch((error) => failure({ reason: `cannot check the snapshot: ${error.message}`, isTransient: false }));
+        if (!reviewed?.ok) await snapshot.staging.remove();
+        if (reviewed !== null) return reviewed;
+      }
+    });
   }
 
   /** Stages the resting files that the bucket lacks, for the duration of `use`. They do not belong to one moment. */
@@ -190,7 +211,7 @@ export class Snapshots {
     return staging;
   }
 
-  async #takeWithRetries(request: SnapshotRequest): Promise<SnapshotResult> {
+  async #takeWithRetries(request: SnapshotRequest): Promise<Captured> {
     this.#isTouching = false;
     for (let attempt = 1; ; attempt++) {
       let staging: Staging | undefined;
@@ -214,7 +235,7 @@ export class Snapshots {
     }
   }
 
-  async #giveUp(interference: Interference): Promise<SnapshotResult> {
+  async #giveUp(interference: Interference): Promise<Captured> {
     const { mayPause = false, markerPath, onNoReflinks } = this.#paths;
     const markerId = (await readMarker(markerPath).catch(() => null))?.id;
     const reason = describeInterference(interference, mayPause, markerId !== undefined);
@@ -223,14 +244,14 @@ export class Snapshots {
     return failure({ reason, isTransient: true, isRestless: true });
   }
 
-  async #attempt(request: SnapshotRequest, staging: Staging): Promise<SnapshotResult> {
+  async #attempt(request: SnapshotRequest, staging: Staging): Promise<Captured> {
     const startMs = performance.now();
     const { hasInterfered } = this.#busyFiles;
     const { baseline } = this.#paths;
     const pause = this.#paths.mayPause && hasInterfered && !request.isQuiet ? await this.#writers.pause() : null;
     // Reading the baseline can take long, so a pause includes that only if the task would disturb it.
     const isTouching = this.#isTouching;
-    let result: SnapshotResult;
+    let result: Captured;
     let touched: Touched;
     try {
       touched = (isTouching ? await baseline?.refresh() : baseline?.touched) ?? new Set();
@@ -302,22 +323,19 @@ export class Snapshots {
    *
    * @throws Interference
    */
-  async #capture(
-    request: SnapshotRequest,
-    staging: Staging,
-    pause: Pause | null,
-    touched: Touched,
-  ): Promise<SnapshotResult> {
+  async #capture(request: SnapshotRequest, staging: Staging, pause: Pause | null, touched: Touched): Promise<Captured> {
+    const { baseline } = this.#paths;
     const marker = request.ignoresMarker || request.awaited ? null : await readMarker(this.#paths.markerPath);
     const confirming = request.awaited ?? marker;
     // The task can open or close a file between the moment and a look at its descriptors, so there is one on each side.
-    const openBefore = confirming === null ? this.#listOpenFiles() : [];
+    const before = confirming === null ? this.#listProcesses() : [];
     const scanned = await this.#scan(touched);
     if (!scanned.ok && scanned.error.isTransient) throw new Interference('/');
     if (!scanned.ok) return scanned;
     const scan = scanned.value;
     // The mappings are read after the scan. The first write through a later one makes its file differ from the scan.
     const mapped = this.#writers.mappedInodes();
+    const confirmed = confirming && this.#listProcesses(Number(confirming.changedNs / NS_PER_MS));
     const isMapped = ({ inode }: FileInfo): boolean => mapped?.has(inode) === true;
     const state = await this.#selectState(marker, scan, request, [...scan.files.values()].some(isMapped));
     if (!state.ok) return state;
@@ -392,21 +410,21 @@ export class Snapshots {
       const final = withFiles(content, files);
       const changedNs = confirming?.changedNs ?? (hasMappedFile ? BigInt(Date.now()) * NS_PER_MS : final.changedNs);
       const [bytes, deleted] = [totalBytes(files), deletedIn(final, touched)];
-      const open = new Map(confirming === null ? [...openBefore, ...this.#listOpenFiles()] : []);
+      const processes = confirmed ?? [...before, ...this.#listProcesses()];
+      const open = openModes(confirming === null ? processes : []);
       const openFiles = (confirming === null ? files : []).flatMap((file) => {
         const openMode = isMapped(file) ? 'update' : open.get(identityOf(file));
         return openMode === undefined ? [] : { ...file, openMode };
       });
-      const contents = {
-        scan: final,
-        files,
-        bytes,
-        deleted,
+      const contents = { scan: final, files, bytes, deleted, staging, isOverlay: baseline !== undefined };
+      const seen = {
         openFiles,
-        staging,
-        isOverlay: this.#paths.baseline !== undefined,
+        processes,
+        isMapped,
+        scanned: [...files, ...[...scan.files.values()].filter(isOpenIndex)],
       };
-      return success({ ...contents, marker: confirming, lateChanges, changedNs });
+      const takenMs = isRunning ? Date.now() : null;
+      return success({ ...contents, ...seen, takenMs, marker: confirming, lateChanges, changedNs });
     } finally {
       root.close();
     }

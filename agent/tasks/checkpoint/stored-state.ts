@@ -60,7 +60,7 @@ export function isSameState(a: StoredState, b: StoredState): boolean {
 /** Collects what a manifest lacks for an exact restore, such as times, links, holes, and the modes of folders. */
 export function checkpointDetails(snapshot: Snapshot, overlay?: Omit<Overlay, 'deleted'>): CheckpointDetails {
   const { scan, files, deleted } = snapshot;
-  const openFiles = snapshot.openFiles.filter(({ openMode }) => openMode === 'write' || openMode === 'update');
+  const openFiles = snapshot.openFiles.filter(({ openMode }) => /write|stream|update/.test(openMode));
   const firstPaths = new Map<bigint, string>();
   const regularFiles = files.filter(({ path }) => !scan.symlinks.has(path));
   return {
@@ -85,6 +85,7 @@ export function checkpointDetails(snapshot: Snapshot, overlay?: Omit<Overlay, 'd
     })),
     names: [...scan.escapedNames].map(([path, name]) => ({ path, name })),
     ...(openFiles.length > 0 && { openFiles: openFiles.slice(0, MAX_OPEN_FILES).map(({ path }) => path) }),
+    ...snapshot.details,
     ...(overlay && snapshot.isOverlay && { overlay: { ...overlay, deleted } }),
   };
 }

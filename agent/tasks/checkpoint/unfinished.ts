@@ -1,51 +1,56 @@
 /** Follows the files that were half written in the restored checkpoint, until the task writes, renames, or deletes them. */
-import { MAX_OPEN_FILES, type UnfinishedFile } from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
-import { mayBeBroken } from '@synkti/core/tasks/unfinished-files';
+import type { SavedState } from '@synkti/core/tasks/continuation/edits';
+import { MAX_OPEN_FILES } from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
+import { belongsToExecution, mayBeBroken } from '@synkti/core/tasks/unfinished-files';
 import { type FileInfo, NS_PER_MS } from '../files/file-info.ts';
 import { type FolderScan, parentOf } from '../files/scan.ts';
 import type { RestoredFile } from './restore.ts';
 import type { Snapshot } from './snapshot-types.ts';
 
-export class UnfinishedFiles {
-  readonly #restored: readonly (UnfinishedFile & { readonly info: FileInfo })[];
-  readonly #preparedNs: bigint;
+/** Returns the half-written files that are empty. A restore leaves them out, so that the program writes them again. */
+export const emptyUnfinished = ({ files, details }: SavedState): string[] =>
+  (details.unfinished ?? []).flatMap(({ path }) => (files.find((file) => file.path === path)?.bytes === 0 ? path : []));
 
-  constructor(listed: readonly UnfinishedFile[], restored: readonly RestoredFile[], preparedMs: number) {
+export class UnfinishedFiles {
+  /** A file that was not restored has no metadata. */
+  readonly #listed: readonly { readonly path: string; readonly info: FileInfo | undefined }[];
+  readonly #preparedMs: number;
+
+  constructor(listed: readonly { readonly path: string }[], restored: readonly RestoredFile[], preparedMs: number) {
     const infos = new Map(listed.length === 0 ? [] : restored.map(({ info }) => [info.path, info]));
-    this.#restored = listed.flatMap((file) => {
-      const info = infos.get(file.path);
-      return info === undefined ? [] : { ...file, info };
-    });
-    this.#preparedNs = BigInt(preparedMs) * NS_PER_MS;
+    this.#listed = listed.map(({ path }) => ({ path, info: infos.get(path) }));
+    this.#preparedMs = preparedMs;
   }
 
   get isEmpty(): boolean {
-    return this.#restored.length === 0;
+    return this.#listed.length === 0;
   }
 
-  /** Returns the restored files that are still as they were. */
-  untouchedIn(scan: FolderScan): UnfinishedFile[] {
+  /** Returns the paths of the files that are still as the restore has left them. */
+  untouchedIn(scan: FolderScan): string[] {
     const files = this.isEmpty ? [] : [...scan.files.values()];
-    const changed = [...files, ...[...scan.folders].map(([path, { changedNs }]) => ({ path: `${path}/`, changedNs }))]
-      .filter(({ changedNs }) => changedNs > this.#preparedNs)
-      .map(({ path }) => path);
-    return this.#restored.flatMap(({ info, isFolderWritten }) => {
+    return this.#listed.flatMap(({ path, info }) => {
+      if (info === undefined) {
+        // A program can skip a step because its folder exists. Creating the file would have changed that folder.
+        const folder = path.includes('/') && !scan.files.has(path) ? scan.folders.get(parentOf(path)) : undefined;
+        return folder !== undefined && folder.modifiedNs / NS_PER_MS < this.#preparedMs ? path : [];
+      }
       // With automatic checkpoints, the scan can be of the folder around the restored one.
-      const path = files.find(
-        (file) =>
-          file.inode === info.inode && file.modifiedNs === info.modifiedNs && `/${file.path}`.endsWith(`/${info.path}`),
-      )?.path;
-      if (path === undefined) return [];
-      return { path, isFolderWritten: isFolderWritten || changed.some((one) => one.startsWith(`${parentOf(path)}/`)) };
+      const isSame = (file: FileInfo): boolean =>
+        file.inode === info.inode && file.modifiedNs === info.modifiedNs && `/${file.path}`.endsWith(`/${path}`);
+      return files.find(isSame)?.path ?? [];
     });
   }
 
   /** Returns the list for a new checkpoint: the untouched files, and those that the task is writing now. */
-  listFor({ scan, openFiles }: Snapshot): UnfinishedFile[] {
-    const untouched = this.untouchedIn(scan);
-    const written = openFiles.filter(
-      ({ path, bytes, openMode }) => mayBeBroken(path, bytes, openMode) && !untouched.some((one) => one.path === path),
-    );
-    return [...untouched, ...written.map(({ path }) => ({ path, isFolderWritten: false }))].slice(0, MAX_OPEN_FILES);
+  listFor({ scan, openFiles, processes }: Snapshot): string[] {
+    const origin = { startedMs: this.#preparedMs, pids: processes.map(({ pid }) => pid) };
+    const written = openFiles
+      .filter(({ path, openMode }) => mayBeBroken(path, openMode))
+      .slice(0, MAX_OPEN_FILES)
+      .filter(
+        ({ path, createdNs }) => !belongsToExecution(path, { ...origin, createdMs: Number(createdNs / NS_PER_MS) }),
+      );
+    return [...new Set([...this.untouchedIn(scan), ...written.map(({ path }) => path)])].slice(0, MAX_OPEN_FILES);
   }
 }

@@ -11,6 +11,7 @@
 
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { intervalOf } from '@synkti/core/tasks/queue/checkpoints/checkpoint-spec';
 import { brokenFilesText, changedInputsText, overLimitText } from '@synkti/core/tasks/queue/checkpoints/ways-on';
 import { homeOf, sourceOf } from '@synkti/core/tasks/queue/continuation/continuation';
 import { hasAutomaticCheckpoints } from '@synkti/core/tasks/queue/files/task-folders';
@@ -27,6 +28,7 @@ import { Checkpoints } from '../checkpoint/checkpoint.ts';
 import { readMarker } from '../checkpoint/marker.ts';
 import { SaveRequests } from '../checkpoint/save-requests.ts';
 import { blocked, NEEDLESS, type SaveResult } from '../checkpoint/save-result.ts';
+import { SaveReview } from '../checkpoint/save-review.ts';
 import type { Saver } from '../checkpoint/saver.ts';
 import { readDiskSpace } from '../files/disk-space.ts';
 import { appendSetupOutput } from '../inputs/workdir.ts';
@@ -71,6 +73,7 @@ type TaskStarted = Extract<WorkerEvent, { readonly type: 'task-started' }>;
 const MAX_SKIPPED_TEXT = 300;
 const VERSION_CHECK_MS = 30_000;
 const MAX_PROBLEM_TEXT = 1_000;
+const SKIPPED_SAVE = 'the node skipped it, because more snapshots would have slowed the program down';
 
 export class Execution {
   readonly addNote = (text: string): void => this.#notes.add(text);
@@ -101,6 +104,7 @@ export class Execution {
   /** Saves the started program: its checkpoints, or its image if it can be suspended. */
   #saver: Saver | null = null;
   #checkpoints: Checkpoints | null = null;
+  #review: SaveReview | undefined;
   /** They are urged before the program is told to save or to stop, so that its next save is not skipped. */
   #saveRequests: SaveRequests | undefined;
   #versionTimer: NodeJS.Timeout | undefined;
@@ -267,7 +271,8 @@ export class Execution {
     this.#inputs.release();
     const usage = this.#monitor?.usage;
     const hasOtherFiles = this.#monitor !== null && (await this.#workFolder.mayHaveOtherFiles(wasStopped));
-    const more = { ...(usage && { usage }), ...(hasOtherFiles && { hasOtherFiles }) };
+    const skipped = this.#saveRequests?.hasSkippedLast === true && { skippedSave: SKIPPED_SAVE };
+    const more = { ...(usage && { usage }), ...(hasOtherFiles && { hasOtherFiles }), ...skipped };
     onEvent({ type: 'task-ended', task: this.#task, fencingToken, ...exit, ...output, ...more });
   }
 
@@ -322,7 +327,7 @@ export class Execution {
     if (signal.aborted) throw new Error('the task was stopped before its start');
     // This must precede the handover of the folders to the task.
     if (spec.checkpoint !== null && !spec.checkpoint.isUnsaved)
-      this.#saveRequests = new SaveRequests(folders.markerFolder);
+      this.#saveRequests = new SaveRequests(folders.markerFolder, intervalOf(spec));
     const initial = await this.#workFolder.handOver(user);
     this.#freeBytesAtStart = (await readDiskSpace(folders.root)).freeBytes;
     const started = await startProgram(
@@ -391,6 +396,8 @@ export class Execution {
     const [task, visibleFolders] = [this.#task, this.#visibleFolders];
     const own = { checkpointFolder: folders.checkpointFolder, visibleFolder: visibleFolders.checkpointFolder };
     const whole = { checkpointFolder: folders.workFolder, visibleFolder: visibleFolders.workFolder };
+    const { extras } = this.#workFolder;
+    const review = new SaveReview({ ...options, ...folders, ...initial, extras, fail: (text) => this.#fail(text) });
     const checkpoints = new Checkpoints({
       ...options,
       ...folders,
@@ -398,6 +405,7 @@ export class Execution {
       ...(hasAutomaticCheckpoints(spec) ? { ...whole, unconfirmed: own } : own),
       task: spec,
       requests,
+      review: (snapshot, request) => review.review(snapshot, request),
       checkVersions: () => this.#checkVersions(),
       resumePattern: spec.checkpoint?.resume?.pattern,
       writers: program.writers,
@@ -410,7 +418,7 @@ export class Execution {
       onSkipped: (paths) =>
         log('warn', 'checkpoint-skipped', { task, files: paths.join(' ').slice(0, MAX_SKIPPED_TEXT) }),
     });
-    [this.#program, this.#checkpoints] = [program, checkpoints];
+    [this.#program, this.#checkpoints, this.#review] = [program, checkpoints, review];
     const change = this.#inputs.versions.expect(initial.origin?.manifest.details.versions);
     if (change !== null) this.#fail(changedInputsText(change, spec), 0);
     // A model shows only once the program has loaded it.
@@ -433,6 +441,7 @@ export class Execution {
     const wasStopped = this.#wasStopped;
     if (this.#checkpoints !== null) await this.#checkVersions();
     this.#hasExited = true;
+    if (exit.exitCode !== 0) this.#checkpoints?.onProgramKilled();
     await this.#stopCheckpointWatch();
     if (this.#options.spec.checkpoint?.isUnsaved) await this.#reportCheckpointUse();
     const refusal = this.#saveRequests?.readProblem()?.slice(0, MAX_PROBLEM_TEXT) ?? null;
@@ -443,6 +452,8 @@ export class Execution {
     if (problem !== null) return { ...failed(problem), ...(problem === refusal && { cause: 'unsafe load' }) };
     if (wasStopped || this.#checkpoints === null) return exit;
     if (exit.exitCode !== 0) return (await this.#checkpoints.hasNewMatch()) ? { ...exit, hasState: true } : exit;
+    const loss = this.#review?.findLossAtEnd() ?? null;
+    if (loss !== null) return failed(loss);
     const broken = await this.#checkpoints.findBroken();
     return broken.length === 0 ? exit : { ...failed(brokenFilesText(broken, this.#options.spec)), hasState: true };
   }

@@ -26,6 +26,7 @@ import {
 } from '@synkti/core/tasks/continuation/edits';
 import { detailsKey, writeDetails } from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
 import { isQuietState, quietSeq, statesKey } from '@synkti/core/tasks/queue/checkpoints/checkpoint-states';
+import { earlierSaveNote } from '@synkti/core/tasks/queue/checkpoints/earlier-save';
 import {
   chunksOf,
   type Manifest,
@@ -154,6 +155,8 @@ async function copyCheckpoint(options: InheritOptions, source: Source): Promise<
   }
   options.onEvent({ type: 'checkpoint-inherited', task: taskKey(spec), fencingToken, checkpoint: inherited });
   options.note(`The task continues from the last checkpoint of ${source.id}.`);
+  const earlier = earlierSaveNote(old.lease.attempts.at(-1), true);
+  if (earlier !== null) options.note(earlier);
   const older = folder === '.' ? findOlderAdditions(after, edits) : [];
   if (older.length > 0) {
     options.note(

@@ -4,6 +4,7 @@ import { mkdir, readdir, symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isSnakemakeJob } from '@synkti/core/tasks/queue/files/kept-files';
 import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import { Extras } from '../checkpoint/extras.ts';
 import { isBytecodeCache } from '../files/baseline.ts';
 import { isHidden, type Skips } from '../files/scan.ts';
 import { skipsVirtualEnvironments } from '../output/environments.ts';
@@ -30,24 +31,49 @@ const isCache: Skips = (rawPath) => isHidden(rawPath) || isBytecodeCache(rawPath
 export async function provideHome(folders: TaskFolders, visible: TaskFolders): Promise<{ readonly HOME?: string }> {
   const shared = process.env.HOME;
   if (shared === undefined) return {};
-  await mkdir(taskHomePath(folders));
+  await mkdir(taskHomePath(folders), { recursive: true });
   for (const name of ['.cache', ...(process.platform === 'darwin' ? ['Library'] : [])]) {
     await mkdir(join(shared, name), { recursive: true }).catch(() => {});
   }
+  const restored = await readdir(taskHomePath(folders));
   for (const name of await readdir(shared).catch(() => []))
-    await symlink(join(shared, name), join(taskHomePath(folders), name));
+    if (!restored.includes(name)) await symlink(join(shared, name), join(taskHomePath(folders), name));
   return { HOME: taskHomePath(visible) };
 }
 
-/** Returns `../` and the task's home folder. A process with its own user cannot write into `../`, and fails there instead. */
-export function outsideSources(spec: TaskSpec, folders: ExecutionFolders): KeptSource[] {
-  if (spec.work.kind !== 'process' || isSnakemakeJob(spec)) return [];
+const keepsOutsideFiles = (spec: TaskSpec): boolean => spec.work.kind === 'process' && !isSnakemakeJob(spec);
+
+function skipsUnkept(folder: string): Skips {
+  const isEnvironment = skipsVirtualEnvironments(folder);
+  return (rawPath) => isCache(rawPath) || isEnvironment(rawPath);
+}
+
+/** Returns what a checkpoint has from outside the working folder. */
+export function createExtras(
+  spec: TaskSpec,
+  folders: ExecutionFolders & TaskFolders,
+  note: (text: string) => void,
+): Extras {
+  const home = { checkpointFolder: taskHomePath(folders), workFolder: folders.home };
+  const skipsInHome = keepsOutsideFiles(spec) ? skipsUnkept(home.checkpointFolder) : null;
+  return new Extras({ resultPath: folders.resultPath, home, skipsInHome, note });
+}
+
+/**
+ * Returns `../` and the task's home folder. A process with its own user cannot write into `../`, and fails there instead.
+ * @param isSaved matches the entries of the home folder that the next execution gets anyway
+ */
+export function outsideSources(spec: TaskSpec, folders: ExecutionFolders, isSaved: Skips = () => false): KeptSource[] {
+  if (!keepsOutsideFiles(spec)) return [];
   const { home } = folders;
-  const source = (place: NonNullable<KeptSource['place']>, folder: string, ofAgent?: RegExp): KeptSource[] => {
-    const isEnvironment = skipsVirtualEnvironments(folder);
-    const skips: Skips = (rawPath) => isCache(rawPath) || ofAgent?.test(rawPath) || isEnvironment(rawPath);
+  const source = (place: NonNullable<KeptSource['place']>, folder: string, isLeftOut: Skips): KeptSource[] => {
+    const isUnkept = skipsUnkept(folder);
+    const skips: Skips = (rawPath) => isLeftOut(rawPath) || isUnkept(rawPath);
     return existsSync(folder) ? [{ place, home, folder, visibleFolder: folder, mounts: [], skips }] : [];
   };
-  if (spec.suspend === true) return source('~', join(home, SUSPENDED_HOME));
-  return [...source('..', home, AGENT_ENTRY), ...source('~', taskHomePath(folders))];
+  if (spec.suspend === true) return source('~', join(home, SUSPENDED_HOME), isSaved);
+  return [
+    ...source('..', home, (rawPath) => AGENT_ENTRY.test(rawPath)),
+    ...source('~', taskHomePath(folders), isSaved),
+  ];
 }

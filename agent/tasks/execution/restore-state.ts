@@ -1,17 +1,19 @@
 /** Finds the checkpoint that an execution starts from, and puts its files into the working folder. */
 
 import { join } from 'node:path';
+import type { SavedState } from '@synkti/core/tasks/continuation/edits';
 import { isQuietState } from '@synkti/core/tasks/queue/checkpoints/checkpoint-states';
 import { sourceOf } from '@synkti/core/tasks/queue/continuation/continuation';
 import { savedPathOf } from '@synkti/core/tasks/queue/files/task-folders';
 import { type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
-import { resumeArguments, selectResumable } from '@synkti/core/tasks/resume';
+import { resumeArguments, selectResumable, without } from '@synkti/core/tasks/resume';
 import { shellWord } from '@synkti/core/text/split-command';
 import { Damaged } from '../bucket/download.ts';
 import { type CheckpointOrigin, readOrigin } from '../checkpoint/origin.ts';
 import { restoreOverlay } from '../checkpoint/overlay.ts';
 import { restoredBytes, restoreFiles, restoreFolderModes } from '../checkpoint/restore.ts';
 import { NO_STATE } from '../checkpoint/stored-state.ts';
+import { emptyUnfinished } from '../checkpoint/unfinished.ts';
 import type { ExecutionFolders, TaskFolders } from './execution-folders.ts';
 import type { ExecutionContext } from './execution-options.ts';
 import { refuseOversizedData } from './full-disk.ts';
@@ -49,7 +51,8 @@ export function withResumeArguments(
   origin: CheckpointOrigin | null,
 ): { readonly origin: CheckpointOrigin | null; readonly addedArguments: readonly string[] } {
   const pattern = spec.checkpoint?.resume?.pattern;
-  if (origin === null || pattern === undefined) return { origin, addedArguments: [] };
+  if (origin === null || pattern === undefined)
+    return { origin: origin && withState(origin, origin.manifest), addedArguments: [] };
   const { manifest, otherState } = origin;
   const earlier = otherState !== null && isQuietState(otherState.checkpoint) ? [otherState.manifest] : [];
   const found = selectResumable(pattern, [manifest, ...earlier]);
@@ -59,8 +62,15 @@ export function withResumeArguments(
       ? `The task starts from the beginning, because its checkpoint has no complete ${pattern}.`
       : `The task resumes with the added arguments ${addedArguments.map(shellWord).join(' ')}`,
   );
-  const { files, emptyFolders, links, details } = found?.state ?? NO_STATE;
-  return { origin: { ...origin, manifest: { ...manifest, files, emptyFolders, links, details } }, addedArguments };
+  if (found?.passedOver) note(`That is not its last save, because ${found.passedOver}.`);
+  return { origin: withState(origin, found?.state ?? NO_STATE), addedArguments };
+}
+
+/** Returns the checkpoint with another state, apart from the empty files that were open for writing. */
+function withState(origin: CheckpointOrigin, state: SavedState): CheckpointOrigin {
+  const empty = emptyUnfinished(state);
+  const { files, emptyFolders, links, details } = empty.length === 0 ? state : without(state, empty);
+  return { ...origin, manifest: { ...origin.manifest, files, emptyFolders, links, details } };
 }
 
 /** True if the checkpoint is of the whole working folder. */

@@ -25,8 +25,10 @@ import { isAfterSuccess, type KeepReason } from '@synkti/core/tasks/worker/port'
 import type { WrittenFile } from '@synkti/core/tasks/written-files';
 import { SECOND_MS } from '@synkti/core/units';
 import type { CheckpointsOptions } from '../checkpoint/checkpoint.ts';
+import type { Extras } from '../checkpoint/extras.ts';
 import type { CheckpointOrigin } from '../checkpoint/origin.ts';
 import { describeRestored } from '../checkpoint/restore.ts';
+import { RestoredRows } from '../checkpoint/restored-rows.ts';
 import { CLOCK_TICK_MS } from '../checkpoint/staging.ts';
 import { Baseline, isBytecodeCache } from '../files/baseline.ts';
 import { type FileInfo, NS_PER_MS } from '../files/file-info.ts';
@@ -50,11 +52,13 @@ import { provideData } from './data-links.ts';
 import { type ExecutionFolders, rejectLinks, type TaskFolders } from './execution-folders.ts';
 import type { ExecutionInputs } from './execution-inputs.ts';
 import type { ExecutionContext } from './execution-options.ts';
-import { outsideSources } from './outside-files.ts';
+import { createExtras, outsideSources } from './outside-files.ts';
 import { findOrigin, isOfWorkFolder, restoreOrigin, withResumeArguments } from './restore-state.ts';
 import { applyResultLayers, noteShadowedOutputs } from './result-layers.ts';
 
-export type InitialState = Pick<CheckpointsOptions, 'origin' | 'restored' | 'preparedMs' | 'baseline' | 'overlay'>;
+export type InitialState = Pick<CheckpointsOptions, 'origin' | 'restored' | 'preparedMs' | 'baseline' | 'overlay'> & {
+  readonly rows: RestoredRows;
+};
 
 export interface KeepRequest {
   readonly reason: KeepReason;
@@ -74,7 +78,10 @@ const MAX_LOCALE_BYTES = 100;
 
 const ALL: Skips = () => true;
 
+const isMove = (reason: KeepReason): boolean => reason === 'interruption' || reason === 'move';
+
 export class WorkFolder {
+  readonly extras: Extras;
   readonly #options: ExecutionContext;
   readonly #folders: ExecutionFolders & TaskFolders;
   readonly #inputs: ExecutionInputs;
@@ -93,6 +100,7 @@ export class WorkFolder {
   /** The corrected times of the files whose modification times lay in the future. */
   #corrected: FileTimes = new Map();
   #origin: CheckpointOrigin | null = null;
+  #rows: RestoredRows | undefined;
   /**
    * The provided files. It is null for a task with `suspend`, whose program runs the setup itself, and keeps its own
    * list.
@@ -114,6 +122,7 @@ export class WorkFolder {
     this.#folders = folders;
     this.#inputs = inputs;
     this.#signal = signal;
+    this.extras = createExtras(options.spec, folders, options.note);
     this.#keeper = new FileKeeper({ ...options, home: folders.home });
     this.#successKeeper = new FileKeeper({ ...options, home: folders.home, isAfterSuccess: true });
   }
@@ -177,6 +186,7 @@ export class WorkFolder {
     });
     [this.#origin, this.#overlay] = [origin, overlay];
     if (origin !== null) await restoreOrigin(options, origin, overlay?.places ?? []);
+    if (origin !== null) this.extras.restore(origin.manifest.details);
     await mkdir(checkpointFolder, { recursive: true });
   }
 
@@ -196,10 +206,10 @@ export class WorkFolder {
     if (whole !== null || outputPathOf(this.#options.spec) === '.') await sleep(CLOCK_TICK_MS);
     const isWhole = origin !== null && isOfWorkFolder(this.#options.spec, origin);
     const options = isWhole ? { followsLinks: false, skips: await this.#skipsProvided() } : {};
-    const restored = origin
-      ? await describeRestored(origin.manifest, isWhole ? workFolder : checkpointFolder, options)
-      : [];
-    return { origin, restored, preparedMs: Date.now(), ...whole };
+    const saved = { workFolder, checkpointFolder: isWhole ? workFolder : checkpointFolder };
+    const restored = origin ? await describeRestored(origin.manifest, saved.checkpointFolder, options) : [];
+    this.#rows = new RestoredRows(origin?.manifest.details.growing ?? [], saved, this.extras.home);
+    return { origin, restored, rows: this.#rows, preparedMs: Date.now(), ...whole };
   }
 
   /** Uploads the output folder. All of the task's processes must have ended. */
@@ -244,7 +254,7 @@ export class WorkFolder {
   keep({ reason, byMs, checkpoint }: KeepRequest, visible: TaskFolders | null): Promise<void> {
     const select = async (): Promise<FileSelection> => ({
       sources: visible === null ? [] : await this.#keptSources(reason, visible),
-      ...((reason === 'interruption' || reason === 'move') && { earlier: await readKeptSoFar(this.#options) }),
+      ...(isMove(reason) && { earlier: await readKeptSoFar(this.#options) }),
     });
     const keeper = isAfterSuccess(reason) ? this.#successKeeper : this.#keeper;
     return keeper.keep(select, byMs, reason === 'cancel' ? { ...(checkpoint && { checkpoint }) } : null);
@@ -273,11 +283,13 @@ export class WorkFolder {
     const skips = await keptPartOf(spec, reason, folder, () => this.#skips());
     const mounts = this.#mounts(visible, ['checkpointFolder', 'outputFolder']);
     const inside = skips === null ? [] : [{ home, folder, visibleFolder: visible.workFolder, mounts, skips }];
-    return [...inside, ...outsideSources(spec, this.#folders)];
+    const isSaved: Skips = (rawPath) => isMove(reason) && this.extras.savedInHome.has(rawPath);
+    return [...inside, ...outsideSources(spec, this.#folders, isSaved)];
   }
 
   /** Resolves when the folder can be deleted. */
   async close(): Promise<void> {
+    this.#rows?.close();
     await Promise.all([this.#keeper.close(), this.#successKeeper.close(), this.#noted]);
   }
 
@@ -394,7 +406,7 @@ async function keptPartOf(
   provided: () => Promise<Skips>,
 ): Promise<Skips | null> {
   const [output, checkpoint] = [outputPathOf(spec), checkpointFolderOf(spec)];
-  const isMoving = reason === 'interruption' || reason === 'move';
+  const isMoving = isMove(reason);
   const hasNamed = reason === 'failure' || reason === 'cancel' || reason === 'interruption';
   const hasOthers = reason === 'empty-output' || (keepsOtherFiles(spec) && !(isMoving && checkpoint === '.'));
   if (!hasNamed && !hasOthers) return null;

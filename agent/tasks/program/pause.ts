@@ -8,10 +8,11 @@
 import { spawn } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { TaskProcess } from '@synkti/core/tasks/open-files';
 import { SECOND_MS } from '@synkti/core/units';
 import { parseStat, processStat } from '../../drivers/process-group.ts';
 import type { SignalTarget } from '../../drivers/program-signals.ts';
-import { type OpenFiles, watchOpenFiles } from './open-files.ts';
+import { watchOpenFiles } from './open-files.ts';
 
 /** What a snapshot needs from a running program. */
 export interface Writers {
@@ -19,8 +20,8 @@ export interface Writers {
   pause(): Promise<Pause>;
   /** Returns the inodes of the files that have a shared, writable mapping, or null if the agent cannot see them. */
   mappedInodes(): ReadonlySet<bigint> | null;
-  /** Returns the files that are open for writing: see open-files.ts. It also works after the end. */
-  openFiles?(): OpenFiles;
+  /** Returns the processes with their open files: see open-files.ts. It also works after the end. */
+  processes?(sinceMs?: number): readonly TaskProcess[];
 }
 
 export interface Pause {
@@ -62,7 +63,17 @@ export function withPauses(
 ): { readonly target: SignalTarget; readonly writers: Writers } {
   const listProcesses = (): number[] => [...new Set([...target.list().map(({ pid }) => pid), ...listOthers()])];
   const pauses = new Pauses({ ...target, send: sendPauseSignal }, listProcesses);
-  const { target: watched, openFiles } = watchOpenFiles(target, listProcesses);
+  /** Listing the processes takes most of a small snapshot's time, so its two looks at them share one list. */
+  let recent: number[] | null = null;
+  function listOnce(): number[] {
+    if (recent === null) queueMicrotask(forget);
+    recent ??= listProcesses();
+    return recent;
+  }
+  function forget(): void {
+    recent = null;
+  }
+  const { target: watched, processes } = watchOpenFiles(target, listOnce);
   const send: SignalTarget['send'] = async (pid, signal) => {
     await pauses.resumed;
     if (signal === 'SIGSTOP') pauses.stoppedByOthers.add(pid);
@@ -74,7 +85,7 @@ export function withPauses(
     // The end of the program waits for the signals that the pause holds back.
     void pauses.current?.resume();
   }
-  const writers = { pause: () => pauses.pause(), openFiles, mappedInodes: () => mappedInodes(listProcesses()) };
+  const writers = { pause: () => pauses.pause(), processes, mappedInodes: () => mappedInodes(listOnce()) };
   return { target: { ...watched, send, kill }, writers };
 }
 

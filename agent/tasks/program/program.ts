@@ -6,10 +6,11 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, fchmodSync, fchownSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { failure, type Result, success } from '@synkti/core/result';
+import { pathsText } from '@synkti/core/tasks/queue/files/path-list';
 import type { Findings } from '@synkti/core/tasks/queue/reports/tail-facts';
 import { type LogFile, openTaskLogFile } from '../../drivers/log-file.ts';
 import { type Environment, type Invocation, loginVariables, withoutPrivileges } from '../../drivers/privileges.ts';
-import { isGroupRunning, sendSignal, workloadPidFile } from '../../drivers/process-group.ts';
+import { isGroupRunning, readProcFile, sendSignal, workloadPidFile } from '../../drivers/process-group.ts';
 import { ProgramSignals, processGroupTarget, type SignalTarget } from '../../drivers/program-signals.ts';
 import { isCommandProcess } from './command-marks.ts';
 import { Commands } from './commands.ts';
@@ -116,6 +117,7 @@ interface ProcessOptions {
  */
 export const TEMPORARY_FOLDER = '/var/tmp';
 const EXIT_POLL_MS = 50;
+const SURVIVOR_GRACE_MS = 1_000;
 /** The error codes which mean that the node has run out of processes, memory, or file descriptors. */
 const EXHAUSTION_CODES: ReadonlySet<string | undefined> = new Set(['EAGAIN', 'ENOMEM', 'EMFILE', 'ENFILE']);
 /** Unsets the static credentials that an agent may have in place of an instance role. */
@@ -198,7 +200,16 @@ export async function startProcess(options: ProcessOptions): Promise<StartResult
   );
   const commands = new Commands(launcher);
   return success(
-    adoptProcess({ target: processGroupTarget(pid), exited, memory, user, commands, listOthers, cleanUp }),
+    adoptProcess({
+      target: processGroupTarget(pid),
+      exited,
+      memory,
+      user,
+      commands,
+      listOthers,
+      cleanUp,
+      note: options.note,
+    }),
   );
 }
 
@@ -209,6 +220,7 @@ interface RunningProcess extends Pick<Program, 'user' | 'commands'> {
   readonly memory: MemoryWatch;
   /** Lists the processes of the task that have left its process tree. */
   readonly listOthers?: () => readonly number[];
+  readonly note?: ProcessOptions['note'];
   /** Ends those processes too, and resolves when none is left. */
   readonly cleanUp: () => Promise<void>;
 }
@@ -220,9 +232,11 @@ export function adoptProcess(running: RunningProcess): Program {
     sendSignal(pid, signal, false),
   );
   const signals = new ProgramSignals(target);
+  let isStopped = false;
   const ended = running.exited.then(async (exit) => {
     const [wasInterrupted] = await Promise.all([signals.afterRootEnded(), running.commands?.close()]);
     const explained = await running.memory.close(exit);
+    if (!isStopped && !wasInterrupted && exit.exitCode === 0) await noteSurvivors(running);
     // Child processes that outlive the leader would keep using memory and GPUs.
     target.kill();
     await running.cleanUp();
@@ -237,10 +251,29 @@ export function adoptProcess(running: RunningProcess): Program {
     hasHandler: (isNotified) => signals.hasHandler(isNotified),
     notifiedNames: () => signals.notifiedNames,
     expectNotification: () => signals.expectNotification(),
-    stop: (timeoutMs, suspends) => signals.stop(timeoutMs, suspends),
+    stop(timeoutMs, suspends) {
+      isStopped = true;
+      signals.stop(timeoutMs, suspends);
+    },
     host: async () => '127.0.0.1',
     sampleUsage: meterUsage(target.root, undefined, undefined, (sample) => void running.memory.onSample(sample)),
   };
+}
+
+/** Names the processes that have outlived their program. Helpers that end with it, such as `tee`, get a moment for that. */
+async function noteSurvivors({ target, listOthers, note }: RunningProcess): Promise<void> {
+  // The arguments can have secrets, so only the names are shown.
+  const list = (): string[] =>
+    [...new Set([...target.list().map(({ pid }) => pid), ...(listOthers?.() ?? [])])].flatMap((pid) =>
+      readProcFile(pid, 'cmdline') === '' ? [] : readProcFile(pid, 'comm').trim(),
+    );
+  const untilMs = performance.now() + SURVIVOR_GRACE_MS;
+  let commands = list();
+  for (; commands.length > 0 && performance.now() < untilMs; commands = list()) await sleep(EXIT_POLL_MS);
+  if (commands.length === 0) return;
+  note?.(
+    `The program ended while these processes were still running, so the node killed them: ${pathsText({ files: commands.length, paths: commands })}. If they write results, let the program wait for them.`,
+  );
 }
 
 /** Creates the watch that keeps a program's OOM scores up to date, and explains a kill for lack of memory. */

@@ -89,6 +89,8 @@ export type WorkerEvent =
       readonly isPermanent?: boolean;
       /** True if the program has failed, but has left a state that is worth saving, although no marker confirms it. */
       readonly hasState?: boolean;
+      /** Why the program's last save has got no snapshot. This is absent if it has got one. */
+      readonly skippedSave?: string;
       /** True if the program may have left files to keep, apart from its output folder and its checkpoint. */
       readonly hasOtherFiles?: boolean;
       /** True if the program is known to have ended without a signal of the agent, even if a stop had been requested. */

@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
-import type { SavedState } from '../../tasks/continuation/edits.ts';
+import { ancestorsOf, type SavedState } from '../../tasks/continuation/edits.ts';
 import { NO_DETAILS } from '../../tasks/queue/checkpoints/checkpoint-details.ts';
 import { selectEarlier, selectResumable } from '../../tasks/resume.ts';
 import { passesAllArguments, shellScriptOf } from '../../tasks/resume-command.ts';
-import { brokenPaths, mayBeBroken } from '../../tasks/unfinished-files.ts';
+import { belongsToExecution, mayBeBroken } from '../../tasks/unfinished-files.ts';
 import { changedVersionsText } from '../../tasks/versions/versions.ts';
 
 /** The files come in the order of their times, and those with `!` are open for writing. */
-function stateOf(text: string): SavedState {
+function stateOf(text: string, cutOffUs = 1e9): SavedState {
   const words = text.split(' ');
   const paths = words.map((word) => word.replace('!', ''));
   return {
@@ -17,6 +17,8 @@ function stateOf(text: string): SavedState {
     details: {
       ...NO_DETAILS,
       files: paths.map((path, modifiedUs) => ({ path, modifiedUs })),
+      folders: [...new Set(paths.flatMap(ancestorsOf))].map((path) => ({ path, modifiedUs: 0 })),
+      cutOffUs,
       openFiles: paths.filter((_, index) => words[index]?.endsWith('!')),
     },
   };
@@ -27,19 +29,42 @@ const pathsOf = (state: SavedState | null | undefined) => state?.files.map(({ pa
 it.for([
   ['ck/*.pt', ['ck/9.pt ck/10.pt ck/11.pt! log'], 'ck/10.pt', 'ck/9.pt ck/10.pt log'],
   ['out/step-*', ['out/step-1/a out/step-2/a out/step-2/b!'], 'out/step-1', 'out/step-1/a'],
+  ['s*', ['s1/a s1/b s2/a s2/run.log'], 's1', 's1/a s1/b'],
+  ['s*', ['s1/a s1/b s2/a s3/a'], 's3', 's1/a s1/b s2/a s3/a'],
+  ['s*', ['s1/a! s2/a s3/a'], 's3', 's1/a s2/a s3/a'],
+  ['s*', ['s1/a'], 's1', 's1/a'],
   ['**/epoch=*.ckpt', ['a/b/epoch=1.ckpt'], 'a/b/epoch=1.ckpt', 'a/b/epoch=1.ckpt'],
   ['last*', ['last.pt last.pt.tmp'], 'last.pt', 'last.pt last.pt.tmp'],
   ['last.pt', ['last.pt! new', 'last.pt old'], 'last.pt', 'last.pt old'],
   ['out', ['out/db!'], 'out', 'out/db'],
   ['last.pt', ['last.pt!', 'lastXpt'], undefined, undefined],
 ] as const)('resumes from %s in %j', ([pattern, states, path, files]) => {
-  const found = selectResumable(pattern, states.map(stateOf));
+  const found = selectResumable(
+    pattern,
+    states.map((text) => stateOf(text)),
+  );
   expect([found?.path, pathsOf(found?.state)]).toEqual([path, files]);
+});
+
+it('passes over a folder that was still changing, unless its predecessor is missing or being deleted', () => {
+  const changing = stateOf('s1/a s2/a', 2);
+  const replaced = {
+    ...changing,
+    details: { ...changing.details, folders: ['s1', 's2'].map((path) => ({ path, modifiedUs: 2 })) },
+  };
+  expect(selectResumable('s*', [changing])).toMatchObject({ path: 's1', passedOver: 's2 was still changing' });
+  expect([stateOf('s2/a', 2), replaced].map((state) => selectResumable('s*', [state])?.path)).toEqual(['s2', 's2']);
 });
 
 it('falls back only to a state with another save', () => {
   const earlier = (newest: string, ...others: string[]) =>
-    pathsOf(selectEarlier('*.pt', stateOf(newest), others.map(stateOf)));
+    pathsOf(
+      selectEarlier(
+        '*.pt',
+        stateOf(newest),
+        others.map((text) => stateOf(text)),
+      ),
+    );
   expect([earlier('2.pt x', '2.pt', '1.pt'), earlier('1.pt 2.pt x', 'x'), earlier('2.pt', 'x')]).toEqual([
     '1.pt',
     '1.pt x',
@@ -78,14 +103,30 @@ it('takes only plain files of results for broken', () => {
     'logs/a.csv',
   ];
   const paths = ['part0.txt', 'catalog.csv', 'hits.out', 'temp_2020.csv'];
-  expect([...exempt, ...paths].filter((path) => mayBeBroken(path, 1, 'write'))).toEqual(paths);
-  expect([mayBeBroken('a', 0, 'write'), mayBeBroken('a', 1, 'append'), mayBeBroken('a', 1, 'update')]).toEqual([
-    false,
-    false,
-    false,
-  ]);
-  const files = ['top', 'old/a', 'used/a'].map((path) => ({ path, isFolderWritten: path === 'used/a' }));
-  expect(brokenPaths(files)).toEqual(['top', 'used/a']);
+  expect([...exempt, ...paths].filter((path) => mayBeBroken(path, 'write'))).toEqual(paths);
+  expect((['stream', 'append', 'update'] as const).filter((mode) => mayBeBroken('a', mode))).toEqual(['stream']);
+});
+
+it('leaves alone the paths that no later execution will use', () => {
+  const startedMs = Date.UTC(2027, 2, 9, 14, 5, 6);
+  const own = [
+    'outputs/2027-03-09/15-05-07/rows.csv',
+    'runs/Mar09_06-05-07_host/rows.csv',
+    'rows_09.03.2027_1405.csv',
+    `metrics-${startedMs + 1_000}000000.csv`,
+    'rows-4711.csv',
+    'mlruns/0/0f8fad5bd9cb469fa16570867728950e/artifacts/model',
+    'fit/version_3/metrics.csv',
+  ];
+  const others = [
+    'out/sample0/rows.csv',
+    'out/2027-03-09.csv',
+    'out/2027-03-09T11-40.csv',
+    'part-1700000000',
+    'part-7',
+  ];
+  const origin = { startedMs, createdMs: startedMs + 2_000, pids: [7, 4711] };
+  expect([...own, ...others].filter((path) => belongsToExecution(path, origin))).toEqual(own);
 });
 
 it('lets a task resume only with the versions of its checkpoint', () => {

@@ -47,6 +47,7 @@ const SOURCES = {
   'synkti-__init__.py': { path: '../python/synkti/__init__.py' },
   'synkti-_errors.py': { path: '../python/synkti/_errors.py' },
   'synkti-_guards.py': { path: '../python/synkti/_guards.py' },
+  'synkti-_open_files.py': { path: '../python/synkti/_open_files.py' },
   'synkti-_report.py': { path: '../python/synkti/_report.py' },
   'synkti-_snapshots.py': { path: '../python/synkti/_snapshots.py' },
   'synkti-_writers.py': { path: '../python/synkti/_writers.py' },

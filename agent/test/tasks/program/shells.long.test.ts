@@ -1,5 +1,6 @@
 import { chmodSync, existsSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
+import { openModes } from '@synkti/core/tasks/open-files';
 import { BUSYBOX } from '@synkti/testing/programs';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { createEngine, type DockerEngine } from '../../../drivers/docker-engine.ts';
@@ -67,7 +68,7 @@ describe.skipIf(BUSYBOX === null || process.platform !== 'linux')('shells in a c
     program.stop(600_000);
     await program.ended;
     const half = toFileInfo('half', statSync(join(folder, 'half'), { bigint: true }));
-    expect(program.writers.openFiles?.().get(identityOf(half))).toBe('write');
+    expect(openModes(program.writers.processes?.() ?? []).get(identityOf(half))).toBe('write');
   });
 
   const twoCases = SHELL_CASES.filter(({ name }) => ['three shells', 'an exit after SIGUSR1'].includes(name));

@@ -92,13 +92,21 @@ const OVERLAY = {
 /** A checkpoint of the whole working folder has only what differs from the files of the workdir and the setup. */
 export interface Overlay extends ReadBy<typeof OVERLAY> {}
 
-const UNFINISHED = {
+const GROWING = {
   path: innerPath,
-  /** True once a later execution has written into its folder. */
-  isFolderWritten: (field) => field.boolean(false),
+  /** The length of the start that a resumed program must keep. */
+  bytes: (field) => field.integer(0, Number.MAX_SAFE_INTEGER),
+  isInHome: (field) => field.boolean(false),
+  wasOpen: (field) => field.boolean(false),
+  /** True if its writer was not the process that saved, so that it can have been in the middle of a step. */
+  isOfWorker: (field) => field.boolean(false),
 } satisfies Readers;
 
-export interface UnfinishedFile extends ReadBy<typeof UNFINISHED> {}
+export interface GrowingFile extends ReadBy<typeof GROWING> {}
+
+const base64 = (field: Field): string => field.text(/^[\w+/=]*$/, 'Base64');
+
+const HOME_FILE = { ...TIMED, mode: (field) => field.integer(0, 0o777), content: base64 } satisfies Readers;
 
 const DETAILS = {
   files: listOf(FILE),
@@ -111,9 +119,14 @@ const DETAILS = {
   /** The packages, image, and models that the task has used, which it must get again: see ../../versions/versions.ts. */
   versions: optional((field) => field.textMap()),
   /** The files that an interruption at this state, or at an earlier one, has broken: see ../../unfinished-files.ts. */
-  unfinished: optional((field) =>
-    field.list(0, MAX_OPEN_FILES).map((entry): UnfinishedFile => entry.fields(UNFINISHED)),
-  ),
+  unfinished: optional(listOf({ path: innerPath })),
+  /** The files of results that the program was adding to: see agent/tasks/checkpoint/restored-rows.ts. */
+  growing: optional((field) => field.list(0, MAX_OPEN_FILES).map((entry): GrowingFile => entry.fields(GROWING))),
+  /** The content of SYNKTI_RESULT_FILE, and the files in the task's home folder: see agent/tasks/checkpoint/extras.ts. */
+  result: optional(base64),
+  home: optional(listOf(HOME_FILE)),
+  /** If no marker confirms the state, when the program was last able to write. This is absent if it had exited by itself. */
+  cutOffUs: optional(microseconds),
 } satisfies Readers;
 
 export interface CheckpointDetails extends ReadBy<typeof DETAILS> {}

@@ -1,5 +1,6 @@
 /** The part of a task's stored spec that says what its checkpoints save, and when. */
 import { type Field, optional, orNull, type ReadBy, type Readers } from '../../../spec/field.ts';
+import { MINUTE_MS } from '../../../units.ts';
 import { argument, BOUNDS, HOOK_URL, innerPath } from '../fields.ts';
 
 /** `skips` names the runtimes that do not get the signal: see core/stop/known-programs.ts. */
@@ -46,6 +47,12 @@ export const CHECKPOINT = {
   ),
   /** If true, the agent provides the folder and the marker, but reads neither. Only the plain run of a rehearsal sets it. */
   isUnsaved: optional((field) => field.boolean(false)),
+  /** If true, the first save whose open files are not whole fails the task. Only a rehearsal sets it. */
+  isRehearsed: optional((field) => field.boolean(false)),
 } satisfies Readers;
 
 export interface CheckpointSpec extends ReadBy<typeof CHECKPOINT> {}
+
+/** Returns how long a task may go without a checkpoint. Ten minutes stand in for the interval of one that has none. */
+export const intervalOf = ({ checkpoint }: { readonly checkpoint: CheckpointSpec | null }): number =>
+  checkpoint?.intervalMs ?? 10 * MINUTE_MS;

@@ -75,6 +75,8 @@ export const ATTEMPT_EXTRAS = {
   usage: optional((field): Usage => field.kept(USAGE)),
   /** Why the last checkpoint of the execution could not be saved, if that cost work. */
   saveProblem: optional(saveProblem),
+  /** Why the program's last save has got no snapshot, although nothing was wrong with it. */
+  skippedSave: optional(saveProblem),
   /** This is absent if the execution has saved no checkpoint. */
   checkpoints: optional((field): SavedCheckpoints => field.kept(CHECKPOINTS)),
   /** The names of the programs that got SIGUSR1. This is absent if none did. */

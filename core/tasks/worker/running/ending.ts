@@ -157,11 +157,11 @@ function settleFailure(
 /** A loss uses no retry. It cannot repeat forever, because a task fails after `MAX_LOST` of them without a checkpoint. */
 const isLoss = ({ isNodeProblem, followsOutage }: ProgramExit): boolean => isNodeProblem || followsOutage === true;
 
-/** A program that resumes by arguments gets one try with the earlier state of each checkpoint. */
+/** A program gets one try with the earlier state of each checkpoint that no marker confirms. */
 function hasFreeFallback(task: ReadonlyTask, { attempts }: Lease, exit: ProgramExit): boolean {
   const { spec, origin, restoredFrom } = task;
   const other = origin?.otherState ?? null;
-  if (spec.checkpoint?.resume === undefined || other === null || !isQuietState(other)) return false;
+  if (other === null || !isQuietState(other)) return false;
   // The checkpoint of an earlier run has a token of that run.
   const sinceToken = restoredFrom?.manifest === spec.resume?.manifest ? 0 : other.fencingToken;
   const hasTried = attempts.some(({ end, fencingToken }) => end === 'failed' && fencingToken > sinceToken);

@@ -148,6 +148,7 @@ function withOwnExtras(state: ReadonlyState, lease: Lease, end: AttemptEnd | nul
     ...(usage && { usage }),
     ...(checkpoints && { checkpoints }),
     ...(saveProblem && { saveProblem }),
+    ...(end?.end !== 'done' && task?.exit?.skippedSave && { skippedSave: task.exit.skippedSave }),
     ...(signaled && { signaled }),
     ...(canSave && { canSave }),
     ...(task && explainOnDemand(state, task, lease)),

@@ -219,6 +219,8 @@ export interface ProgramExit {
   readonly isPermanent?: boolean;
   /** True if the program has failed, but has left a state that is worth saving, although no marker confirms it. */
   readonly hasState?: boolean;
+  /** Why the program's last save has got no snapshot. This is absent if it has got one. */
+  readonly skippedSave?: string;
   /** True if the program may have left files to keep, apart from its output folder and its checkpoint. */
   readonly hasOtherFiles?: boolean;
   /** True if the program failed so close to an outage of S3 that this may be the cause. That uses no retry either. */

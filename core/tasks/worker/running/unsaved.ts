@@ -6,10 +6,10 @@
 import { showSpan } from '../../../text/format.ts';
 import { after, type MonoMs, NEVER } from '../../../time.ts';
 import { MINUTE_MS } from '../../../units.ts';
+import { intervalOf } from '../../queue/checkpoints/checkpoint-spec.ts';
 import { BUSY_NODE_REMEDY, type ChangedFiles, slowSave } from '../../queue/checkpoints/slow-save.ts';
 import { type UnsavedReport, unsavedKey, writeUnsavedReport } from '../../queue/checkpoints/unsaved.ts';
 import { committedWorkMs } from '../../queue/leases.ts';
-import type { TaskSpec } from '../../queue/task.ts';
 import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.ts';
 import { callStore } from '../requests.ts';
 import { emit, executionId, log, scheduleIfFuture } from '../step.ts';
@@ -18,8 +18,6 @@ import { workDoneMs } from './program.ts';
 import { hasUnsavedState } from './saves.ts';
 import type { CheckpointUpload } from './task-state.ts';
 
-/** This stands in for the interval of a task that has none. */
-const DEFAULT_PATIENCE_MS = 10 * MINUTE_MS;
 const REPORT_RETRY_MS = MINUTE_MS;
 
 export function reconcileUnsaved(state: Writable<'tasks'>, task: WritableTask<'saves'>): void {
@@ -51,10 +49,8 @@ export function handleSaveBegun(
   if (isReported) saves.problem = slowSaveText(state, task, upload);
 }
 
-const patienceMs = ({ checkpoint }: TaskSpec): number => checkpoint?.intervalMs ?? DEFAULT_PATIENCE_MS;
-
 function slowSaveText(state: ReadonlyState, task: ReadonlyTask, { files }: CheckpointUpload): string {
-  const why = `saving it takes longer than ${showSpan(patienceMs(task.spec))}`;
+  const why = `saving it takes longer than ${showSpan(intervalOf(task.spec))}`;
   const remedy = `Keep fewer files, or ${BUSY_NODE_REMEDY}`;
   return explainSlowSave(state, task, files === undefined ? { why, remedy } : slowSave(why, files));
 }
@@ -71,7 +67,7 @@ function findOverdueSave(
     return { atMs: after(saves.lastSavedMs ?? startedMs, intervalMs ?? 0), problem: saves.problem };
   }
   if (saves.upload !== null) {
-    const atMs = after(saves.upload.startedMs, patienceMs(spec));
+    const atMs = after(saves.upload.startedMs, intervalOf(spec));
     // With a short interval, the save is overdue before the next renewal of the lease has shown whether S3 works.
     const { failures, workedMs } = state.outage;
     if (failures === null && (workedMs ?? 0) <= saves.upload.startedMs) return null;

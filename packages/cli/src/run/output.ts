@@ -48,7 +48,7 @@ export function wantedStdout(
 const writeToFile = async (chunk: Uint8Array): Promise<void> => writeFileSync(1, chunk);
 
 export class RunOutput {
-  readonly options: Pick<PrinterOptions, 'isView' | 'onFlaw'>;
+  readonly options: Pick<PrinterOptions, 'isView' | 'onFlaw' | 'dropsRepeats'>;
   readonly #task: TaskSpec;
   #flaw = '';
 
@@ -60,7 +60,7 @@ export class RunOutput {
     const onFlaw: PrinterOptions['onFlaw'] = (flaw) => {
       if (!isView && (place === 'pipeline' || (place === 'log' && flaw === 'gap'))) this.#flaw ||= FLAWS[flaw];
     };
-    this.options = { isView, onFlaw };
+    this.options = { isView, onFlaw, dropsRepeats: !isView && (place === 'pipeline' || place === 'log') };
     this.#task = task;
   }
 

@@ -16,6 +16,7 @@ import { change } from './follow.ts';
 import { LogPrinter, type PrinterOptions } from './log-printer.ts';
 import { LogStream } from './log-stream.ts';
 import { notesText } from './logs.ts';
+import { RepeatedOutput } from './repeated-output.ts';
 import type { WaitReporter } from './wait-reasons.ts';
 
 interface FollowLogOptions extends PrinterOptions {
@@ -39,13 +40,17 @@ export async function followLog(first: TaskView, options: FollowLogOptions): Pro
     null;
   if (!hasMarks(spec)) options.onFlaw?.('merged');
   const stream = new LogStream(options);
-  return followExecutions(first, stream, { ...options, spec, hasMarks: hasMarks(spec) }).finally(() => stream.close());
+  const repeats = options.dropsRepeats === true ? new RepeatedOutput(options.write) : null;
+  const more = { spec, hasMarks: hasMarks(spec), repeats, ...(repeats && { write: repeats.write }) };
+  const last = await followExecutions(first, stream, { ...options, ...more }).finally(() => stream.close());
+  if (last?.state === 'done') await repeats?.flush();
+  return last;
 }
 
 async function followExecutions(
   first: TaskView,
   stream: LogStream,
-  options: FollowLogOptions & { readonly spec: TaskSpec | null },
+  options: FollowLogOptions & { readonly spec: TaskSpec | null; readonly repeats: RepeatedOutput | null },
 ): Promise<TaskView | null> {
   const { session, spec, reader, signal, say, whyWaiting, isRun = false } = options;
   const hasSetup = spec?.workdir?.setup !== undefined;
@@ -89,6 +94,7 @@ async function followExecutions(
         await printer?.finishEarlier(task, earlier).catch(tolerate);
         if (printer?.hasPrintedOutput || (earlier.end === 'lost' && task.lease?.checkpoint))
           options.onFlaw?.('restart');
+        options.repeats?.onRestart(attempts.some(({ checkpoints }) => checkpoints !== undefined));
         const how = spec?.checkpoint == null ? 'starts over' : 'resumes from its last checkpoint, if it has one';
         say(`The log restarts here: the program ${how}.\n`);
       }

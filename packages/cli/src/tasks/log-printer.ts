@@ -38,6 +38,8 @@ export interface PrinterOptions {
   readonly hasMarks?: boolean;
   /** True if stdout is delivered in another way, so that this is only a view of it, which may leave out parts. */
   readonly isView?: boolean;
+  /** True if stdout is a pipe of its own, which must not get again what a restarted program repeats. */
+  readonly dropsRepeats?: boolean;
   /** Is called if the printed stdout differs from that of a plain run. */
   readonly onFlaw?: (flaw: 'gap' | 'restart' | 'merged') => void;
   /** Prints messages to the user, separate from the log. */

@@ -107,7 +107,7 @@ export async function firstNotes(store: QueueStore, tasks: readonly TaskView[]):
   return notesText(notes, first.id) + more;
 }
 
-interface Following extends Pick<PrinterOptions, 'isView' | 'onFlaw'> {
+interface Following extends Pick<PrinterOptions, 'isView' | 'onFlaw' | 'dropsRepeats'> {
   readonly signal: AbortSignal;
   readonly whyWaiting: WaitReporter;
   /** If this is true, stdout gets nothing but the program's stdout. */

@@ -1,9 +1,11 @@
-/** Downloads what the tasks of `synkti run` have written, into a folder that did not exist before. */
-import { mkdirSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+/** Downloads what the tasks of `synkti run` have written, into a new folder, or into that of an interrupted download. */
+import { createHash } from 'node:crypto';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import type { TaskView } from '@synkti/aws/tasks/view';
 import { messageOf } from '@synkti/core/text/error-message';
 import { UserError } from '@synkti/core/text/user-error';
+import { TEMPORARY_PREFIX } from '../tasks/download/download.ts';
 import { type GetOptions, type GetResult, getFiles } from '../tasks/download/get.ts';
 import { isAllOutside, sampleKept } from '../tasks/download/kept-files.ts';
 import { RESULTS_FOLDER, RESULTS_RULES } from '../tasks/upload/ignore-rules.ts';
@@ -44,6 +46,34 @@ export function createResultFolder(name: string): string {
   }
 }
 
+/** Returns the path of the file that says, until a download is complete, which process writes it into which folder. */
+function recordOf(bucket: string, what: string, tasks: readonly TaskView[]): string {
+  const identity = JSON.stringify([
+    bucket,
+    what,
+    tasks.map(({ key, lease }) => [key, lease?.attempts.at(-1)?.startedMs]),
+  ]);
+  return join(RESULTS_FOLDER, `.unfinished-${createHash('sha256').update(identity).digest('hex').slice(0, 16)}`);
+}
+
+function isRunning(pid: number): boolean {
+  try {
+    return pid !== process.pid && process.kill(pid, 0);
+  } catch {
+    return false;
+  }
+}
+
+/** Returns the folder that an interrupted download has left, without its incomplete files, or null if there is none. */
+function takeOver(record: string): string | null {
+  const [, pid, name] = /^(\d+) ([\w-][\w.-]*)$/.exec(existsSync(record) ? readFileSync(record, 'utf8') : '') ?? [];
+  if (name === undefined || isRunning(Number(pid)) || !existsSync(join(RESULTS_FOLDER, name))) return null;
+  const folder = join(RESULTS_FOLDER, name);
+  for (const entry of readdirSync(folder))
+    if (entry.startsWith(TEMPORARY_PREFIX)) rmSync(join(folder, entry), { recursive: true, force: true });
+  return folder;
+}
+
 /**
  * Downloads the outputs and the kept files of the tasks, as far as they have any. Kept files get a folder of their own
  * if there are outputs too, so that nobody takes them for finished results. Those from outside the working folder are
@@ -54,8 +84,16 @@ export async function downloadResults(
   tasks: readonly TaskView[],
 ): Promise<GetResult[]> {
   const results: GetResult[] = [];
+  const records: string[] = [];
   const download = async (what: GetOptions['what']): Promise<void> => {
-    const folder = () => createResultFolder(results.length === 0 ? options.name : `${options.name}_kept`);
+    const record = recordOf(options.store.bucket, what, tasks);
+    records.push(record);
+    const folder = (): string => {
+      const chosen =
+        takeOver(record) ?? createResultFolder(results.length === 0 ? options.name : `${options.name}_kept`);
+      writeFileSync(record, `${process.pid} ${basename(chosen)}`);
+      return chosen;
+    };
     results.push(await getFiles({ ...options, folder, what, force: false }));
   };
   if (tasks.some(({ lease }) => (lease?.output?.files ?? 0) > 0)) await download('output');
@@ -68,5 +106,6 @@ export async function downloadResults(
   );
   if ((await Promise.all(samples)).flat().some((kept) => kept.files > 0 && !isAllOutside(kept)))
     await download('kept files');
+  for (const record of records) rmSync(record, { force: true });
   return results;
 }

@@ -1,6 +1,7 @@
 /** Reduces the runs of `synkti run --rehearse` to one screen: what each has shown, and the one next step. Pure. */
 
 import { type CheckResult, seconds } from '@synkti/client/checks';
+import { NEVER_WHOLE } from '@synkti/core/tasks/queue/checkpoints/ways-on';
 import { pathsText } from '@synkti/core/tasks/queue/files/path-list';
 import { statePathOf } from '@synkti/core/tasks/queue/files/result-layers';
 import { countText } from '@synkti/core/text/format';
@@ -102,7 +103,8 @@ export function verdictOf(evidence: Evidence): Verdict {
     ['Not compared', gapText],
   ];
   return {
-    ...(judgeUndisturbed(evidence) ??
+    ...(judgeOpenFiles(evidence) ??
+      judgeUndisturbed(evidence) ??
       judgeOutsideFiles(evidence) ??
       judgeDifferences(evidence, startOver, stray) ??
       (startOver?.isClear ? judgeStartOver(startOver) : null) ??
@@ -140,6 +142,16 @@ function runText(compared: Compared): string {
   return `${hasFiles ? 'Got its checkpoint' : 'Started over'}. ${hasDifference(compared) ? 'Not the same.' : `${equal} the same.`}`;
 }
 
+/** The node has failed such a task at its first save, with the problem and the fix in one line. */
+function judgeOpenFiles({ runs }: Evidence): Judgment | null {
+  const line = runs
+    .flatMap(tasksOf)
+    .map(({ lease }) => lease?.tail.split(NEVER_WHOLE)[1])
+    .find(Boolean);
+  const [problem, ...fix] = line?.split('\n')[0]?.split(/(?<=\.) (?=[A-Z])/) ?? [];
+  return problem === undefined ? null : failed(`a save is no checkpoint, because ${problem}`, { text: fix.join(' ') });
+}
+
 function judgeUndisturbed(evidence: Evidence): Judgment | null {
   const { runs, comparisons } = evidence;
   if (referenceOf(evidence)?.lease?.state === 'failed')
@@ -173,7 +185,7 @@ function judgeOutsideFiles({ outsideFiles, isExcluded }: Evidence): Judgment | n
     return failed('a node in AWS does not let a task write into ../.', { text });
   }
   if (outsideFiles.length === 0 || isExcluded(HOME)) return null;
-  return unproven('the files in the home directory are neither restored nor compared.', {
+  return unproven('the files in the home directory are not compared, and only small ones are restored.', {
     text: `${listed(outsideFiles)} Write results into the working directory. If these are only downloads or caches, leave them out:`,
     flags: { exclude: [HOME] },
   });

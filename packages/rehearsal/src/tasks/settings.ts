@@ -249,6 +249,10 @@ function tasksOfFile(path: string, flags: Flags, room: Room): TaskSource {
   return { ...ownTasks({ specs, arrays }, () => read().specs, files), notes };
 }
 
+/** A rehearsal is too short to wait three intervals for a save that counts. */
+const asRehearsed = (spec: TaskSpec): TaskSpec =>
+  spec.checkpoint === null ? spec : { ...spec, checkpoint: { ...spec.checkpoint, isRehearsed: true } };
+
 /** @param readAgain is called at each submission, because relative deadlines start then */
 export function ownTasks(
   { specs, arrays }: Pick<MadeTasks, 'specs' | 'arrays'>,
@@ -262,7 +266,7 @@ export function ownTasks(
       const line = { id: spec.id, after: spec.after ?? [], hasExpectedTime: spec.expectedMs !== null };
       return eachTask({ specs: [spec], arrays }).map((task) => ({ ...ownSpecOf(task), line }));
     });
-    const submitted = saves === 'none' ? current.map(plainTask) : current;
+    const submitted = saves === 'none' ? current.map(plainTask) : current.map(asRehearsed);
     // The limit for repeated work follows from the user's own intervals.
     return { specs: submitted, arrays, facts: all.map(factsOf), own, folders, localData };
   };

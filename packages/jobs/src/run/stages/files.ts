@@ -40,10 +40,9 @@ const inFolder = (folder: string, files: FileContents): FileContents =>
 /** Returns the files of the module `synkti` that each task can import. */
 const libraryFiles = (): FileContents =>
   Object.fromEntries(
-    (['__init__', '_errors', '_guards', '_report', '_snapshots', '_writers', 'checkpoint'] as const).map((name) => [
-      `synkti/${name}.py`,
-      embeddedFile(`synkti-${name}.py`),
-    ]),
+    (['__init__', '_errors', '_guards', '_open_files', '_report', '_snapshots', '_writers', 'checkpoint'] as const).map(
+      (name) => [`synkti/${name}.py`, embeddedFile(`synkti-${name}.py`)],
+    ),
   );
 
 const OWN_PROGRAMS = ['install.py', 'pins.py', 'environment.py', 'cached_models.py', 'bootstrap.py'];

@@ -38,6 +38,9 @@ export interface Downloaded {
 const SMALL_AT_ONCE = 16;
 const LARGE_AT_ONCE = 2;
 
+/** The start of the name of the temporary folder. */
+export const TEMPORARY_PREFIX = '.synkti-download-';
+
 /**
  * Downloads remote files into one local folder. Call `close` at the end. If `download` is called again, it uses the
  * files that have already arrived.
@@ -68,7 +71,7 @@ export class FolderDownload {
       const missing = plan.files.filter((file) => !this.#arrived.has(identityOf(file)));
       let bytes = total - totalBytes(missing);
       const fetch = async (file: RemoteFile): Promise<void> => {
-        this.#temporary ??= mkdtempSync(join(folder, '.synkti-download-'));
+        this.#temporary ??= mkdtempSync(join(folder, TEMPORARY_PREFIX));
         const path = join(this.#temporary, String(this.#nextName++));
         await downloadObject(this.#options, file, path, (more) => {
           bytes += more;

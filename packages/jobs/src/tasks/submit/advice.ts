@@ -4,6 +4,7 @@ import type { Room } from '@synkti/aws/tasks/room';
 import type { Cluster } from '@synkti/client';
 import { type Advice, asNotes, asRisks } from '@synkti/client/terminal';
 import { mayNotFit } from '@synkti/core/tasks/node-types';
+import { isLog } from '@synkti/core/tasks/open-files';
 import { countCombinations } from '@synkti/core/tasks/queue/arrays/each';
 import { commandOf } from '@synkti/core/tasks/queue/files/run-layout';
 import type { TaskSpec } from '@synkti/core/tasks/queue/task';
@@ -120,7 +121,8 @@ function restartedFileNotes(task: TaskSpec): Advice[] {
   // Only a program of the user can resume in the middle. Other commands write the whole file again.
   const isResult =
     /\.(py|r|jl|[cm]?js)\b[^;&|>]*(\| *tee +[^-]|(?<!2)>[^>&])/i.test(script ?? '') &&
-    !/\.log\b|2>&1/.test(script ?? '');
+    !script?.includes('2>&1') &&
+    !isLog(file.replace(/["']/g, ''));
   return [isResult ? { text, fix, refusal: { without: file, isNoInput: true } } : { text, fix, isRepeated: true }];
 }
 

@@ -1,0 +1,19 @@
+/** Tells the user if an execution starts from an earlier save than the last one that its program had made. */
+import type { Attempt } from '../task.ts';
+import { lostWorkText } from './unsaved.ts';
+
+/**
+ * Returns the note, or null if the last save is known to be the checkpoint, or if there was none.
+ * @param previous the last execution before this one whose program ran
+ */
+export function earlierSaveNote(previous: Attempt | undefined, hasCheckpoint: boolean): string | null {
+  if (previous === undefined) return null;
+  const { saveProblem, skippedSave, end, canSave, checkpoints, redoneMs } = previous;
+  const start = `This execution starts from ${hasCheckpoint ? 'an earlier save' : 'the beginning'}`;
+  const cost = `It repeats ${lostWorkText(redoneMs)}.`;
+  const why = skippedSave ?? saveProblem;
+  if (why !== undefined) return `${start}, because the last save is no checkpoint: ${why}. ${cost}`;
+  if (end !== 'lost' || (canSave !== true && checkpoints === undefined)) return null;
+  const saved = hasCheckpoint ? 'the last save that was uploaded' : 'the beginning';
+  return `This execution starts from ${saved}, because the previous node was lost before it could upload a later save. ${cost}`;
+}
