@@ -4,10 +4,15 @@
  * files that correct programs abandon. Paths start at the checkpoint's folder.
  */
 import { HOUR_MS, MINUTE_MS } from '../units.ts';
+import { isJournal } from './marked-state.ts';
 import { isLog, isTemporary, type OpenMode } from './open-files.ts';
 
+/** HDF5 opens each file for reading too, but most of its files are results that a program writes once. */
+const isHdf5 = (path: string): boolean => /\.(h5|h5ad|hdf5?|nc4?)$/.test(path);
+
 export const mayBeBroken = (path: string, mode: OpenMode): boolean =>
-  (mode === 'write' || mode === 'stream') && !isLog(path) && !isTemporary(path);
+  (mode === 'write' || mode === 'stream' || (mode === 'update' && isHdf5(path))) &&
+  !(isLog(path) || isTemporary(path) || isJournal(path));
 
 export interface FileOrigin {
   /** When the execution started, and when it created the file, in ms since 1970. */

@@ -41,7 +41,9 @@ def flush(marker_folder: Path) -> dict[int, str] | None:
     handlers = {id(kind) for kind in _with_subclasses(logging.FileHandler)} if logging else set()
     wanted = kinds | handlers
     # Finding the objects takes long in a large program.
-    found = [one for one in gc.get_objects() if id(type(one)) in wanted] if inodes or has_relay else [sys.__stdout__]
+    objects: list[Any] = gc.get_objects() if inodes or has_relay else [sys.__stdout__]
+    found = [one for one in objects if id(type(one)) in wanted]
+    del objects
 
     flushed: dict[int, list[Any]] = {}
     for file in found:
@@ -88,7 +90,7 @@ def _wrapped(files: list[Any]) -> list[int | None]:
     owners = gc.get_referrers(*files) if files else []
     tables = [one for one in owners if type(one) is dict and "__builtins__" not in one]
     owners += gc.get_referrers(*tables) if tables else []
-    attributes = set()
+    attributes: set[int] = set()
     for owner in filter(_is_of_library, owners):
         values = gc.get_referents(owner)
         values += [value for table in values if any(table is one for one in tables) for value in table.values()]

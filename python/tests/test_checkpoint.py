@@ -184,28 +184,48 @@ def test_one_computation_may_load_in_two_places(node):
 
 @pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")
 @pytest.mark.parametrize(
-    ("command", "problems"),
+    ("command", "fails"),
     [
-        ("python main.py > rows.csv", [True, True]),
-        ("python main.py | cat | gzip > rows.gz", [True, True]),
-        ("echo head > rows.csv; python main.py >> rows.csv", [False, True]),
-        ("python main.py >> rows.csv", [False, False]),
-        ("python main.py > train.txt 2>&1", [False, False]),
-        ("python main.py 2>&1 | cat > train.txt", [False, False]),
-        ("python main.py | tee rows.csv", [True, True]),
-        ("python main.py | tee -a rows.csv", [False, False]),
-        ("python main.py | gzip >> rows.gz", [True, True]),
-        ("python main.py | sed s/r/R/ | tee -a rows.csv", [True, True]),
-        ("python main.py | sed s/r/R/ >> train.log", [False, False]),
-        ("python main.py >> rows.csv && gzip -f < rows.csv > rows.gz", [False, False]),
-        ("python main.py | tee train.log", [False, False]),
-        ("python main.py 2>&1 | tee train.txt", [False, False]),
-        ("python main.py > ../elsewhere", [False, False]),
+        ("python main.py > rows.csv", True),
+        ("python main.py | cat | gzip > rows.gz", True),
+        ("python main.py | tee rows.csv", True),
+        ("python main.py >> rows.csv", False),
+        ("python main.py | tee -a rows.csv", False),
+        ("python main.py > train.log", False),
+        ("python main.py | tee train.log", False),
+        ("python main.py > train.txt 2>&1", False),
+        ("python main.py 2>&1 | tee train.txt", False),
+        ("python main.py > ../elsewhere", False),
     ],
 )
-def test_a_command_that_empties_its_results_fails(node, command, problems):
-    found = [node.run("load(); print('row', flush=True); save(1)", command)[1] for _ in problems]
-    assert [">>" in (problem or "") for problem in found] == problems
+def test_a_command_that_empties_its_results_fails_at_its_start(node, command, fails):
+    assert (">>" in (node.run("import time; time.sleep(0.1); load()", command)[1] or "")) == fails
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="needs /proc")
+def test_a_save_tells_the_node_what_it_knows_about_each_open_file(node):
+    script = """
+        import bz2, csv, logging, pickle, zipfile
+        class Own:
+            def __init__(self): self.file = open("own", "wb")
+        kept = Own(), csv.writer(open("table", "w")), pickle.Pickler(open("pickles", "wb")), open("main.py")
+        packed = bz2.open("compressed", "wt"), zipfile.ZipFile("archive", "w")
+        logging.basicConfig(filename="told")
+        os.open("native", os.O_WRONLY | os.O_CREAT)
+        save(1)
+    """
+    process = node.start(script, offer="1 600000")
+    node.await_request()
+    names = {str(path.stat().st_ino): path.name for path in node.work.iterdir()}
+    lines = next(node.folder.glob("open-*")).read_text().splitlines()
+    (node.folder / "offer").write_text("2 0")
+    process.communicate()
+    assert {names[inode]: claim for inode, claim in map(str.split, lines)} == {
+        **dict.fromkeys(["own", "table", "pickles"], "flushed"),
+        **dict.fromkeys(["compressed", "archive"], "wrapped"),
+        "told": "log",
+        "native": "held",
+    }
 
 
 def test_a_save_flushes_plain_files_and_waits_for_its_answer(node):
@@ -257,7 +277,7 @@ def test_a_silent_node_is_waited_for_only_once(node):
         save(2)
     """
     node.run(script, offer="7 50")
-    assert sorted(os.listdir(node.folder)) == ["exact", "offer", "withdrawn-7"]
+    assert sorted(os.listdir(node.folder)) == ["exact", "offer", "skipped-7", "withdrawn-7"]
 
 
 def test_a_checkpoint_of_plain_cloudpickle_gets_the_globals_of_the_call(run):

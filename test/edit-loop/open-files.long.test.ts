@@ -39,7 +39,10 @@ def steps():
 async function interrupted(script: string, ...words: readonly string[]) {
   lab.write({ 'a.py': START + script });
   const running = run('fit', ...(words.length > 0 ? words : ['a.py']));
-  await expect.poll(() => existsSync(join(lab.directory, 'waits'))).toBe(true);
+  let ended: string | undefined;
+  void running.then(({ said }) => (ended = said));
+  await expect.poll(() => existsSync(join(lab.directory, 'waits')) || ended !== undefined).toBe(true);
+  expect(ended).toBeUndefined();
   node.push({ type: 'leaving', deadlineMs: wallMs(Date.now() + 120_000), cause: 'interruption' });
   await expect.poll(() => node.inFlight).toBe(0);
   await lab.stopNode();
@@ -111,7 +114,7 @@ file.seek(0); file.write("0\\n1\\n2\\n3\\n")`,
     const script = `n=$(cat n 2>/dev/null || echo 0)
 for i in $(seq $n 3); do
   [ $i != 2 ] || python a.py >/dev/null
-  echo $i; echo $((i + 1)) > n; ${MARK} sleep 0.3
+  echo $i; echo $((i + 1)) > n; ${MARK}; sleep 0.3
 done | sort >> rows`;
     const { code, said } = await interrupted('wait()', 'sh', '-c', script);
     expect([code, results('fit').rows, said]).toEqual([0, ROWS, expect.stringContaining('sort writes "rows"')]);
@@ -156,7 +159,7 @@ subprocess.Popen(["sleep", "600"])`);
   expect([code, results('fit').rows], said).toEqual([0, ROWS]);
   expect(said).toMatch(/The checkpoint lacks "~\/synkti-test-large".*from 2.*killed them: "sleep"/);
   expect(JSON.parse((await lab.synkti('tasks', 'show', 'fit', '--json')).out)).toMatchObject({
-    task: { result: { best: 41 } },
+    result: { best: 41 },
   });
 });
 

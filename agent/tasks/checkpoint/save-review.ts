@@ -208,7 +208,7 @@ export class SaveReview {
     const pattern = this.#options.spec.checkpoint?.resume?.pattern;
     // Without a marker, only a program that gets arguments is known to resume in the middle. Others write a file again.
     const saves = marker === null && pattern !== undefined ? files.filter(({ path }) => isSave(pattern, path)) : [];
-    const savedNs = saves.reduce((last, { info }) => (info.modifiedNs > last ? info.modifiedNs : last), 0n);
+    const savedNs = saves.reduce((last, { info }) => Math.max(last, Number(info.modifiedNs)), 0);
     if (marker === null && saves.length === 0) return [];
     const growing = files.flatMap((file): GrowingFile | [] => {
       const { path, info, mode, claim } = file;
