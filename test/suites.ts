@@ -31,6 +31,7 @@ export const NIGHTLY: readonly string[] = [
   'test/edit-loop/last-lines.long.test.ts',
   'test/edit-loop/local-data.long.test.ts',
   'test/edit-loop/newer-work.long.test.ts',
+  'test/edit-loop/open-files.long.test.ts',
   'test/edit-loop/projects.long.test.ts',
   'test/edit-loop/redirection.long.test.ts',
   'test/edit-loop/saved-state-writers.long.test.ts',

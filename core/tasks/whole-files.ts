@@ -72,14 +72,19 @@ export const isInTransit = (file: SavedFile, moment: SaveMoment): boolean =>
   );
 
 /** True for a program that gets its data from another process of the task, and can hold some of it back. */
-function readsFromPipe(process: TaskProcess, file: SavedFile, { processes, savers }: SaveMoment): boolean {
+function readsFromPipe(process: TaskProcess, file: SavedFile, moment: SaveMoment): boolean {
+  const { processes, savers } = moment;
   if (isRelay(process) || savers.includes(process)) return false;
   const feeders = feedersOf(process, processes);
   // In `zcat input.gz | program`, the feeder waits for the program, which has therefore replaced the marker itself.
   if (savers.length === 0) return feeders.some(({ activity }) => activity !== 'writes');
   // A child inherits the stdin and the files of the process that saves, without using them.
   const isFed = feeders.length > 0 && !savers.some(({ input }) => input?.id === process.input?.id);
-  return isFed || (process.activity === 'reads' && file.claim === undefined);
+  const holders = holdersOf(file, moment);
+  // A worker that waits for a queue reads from a pipe too, whereas a rank at a barrier does not.
+  const isQueued =
+    process.activity === 'reads' && holders.includes(process) && !holders.some((one) => savers.includes(one));
+  return isFed || isQueued;
 }
 
 /** Returns why a file that is open for writing is not whole, or null if it is. */

@@ -86,6 +86,11 @@ for step in steps(): c.fputs(b"%d\\n" % step, file)`,
 
   it.for([
     ['a relay', CHILD('cat'), []],
+    [
+      '`tee -a`, beside idle workers',
+      'import multiprocessing\npool = multiprocessing.get_context("fork").Pool(1)\nfor step in steps(): print(step)',
+      ['sh', '-c', 'python a.py | tee -a rows'],
+    ],
     ['a database between its transactions', DATABASE('wal', 'db.commit()'), []],
     [
       'a file that it writes whole, and logs that it empties',

@@ -4,6 +4,7 @@
  */
 import { chmodSync, mkdirSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
+import { isLog, type OpenMode } from '@synkti/core/tasks/open-files';
 import type { CheckpointDetails } from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
 import { isCredentialFile } from '@synkti/core/tasks/queue/files/credential-files';
 import { toRaw } from '@synkti/core/tasks/queue/files/file-names';
@@ -103,10 +104,10 @@ export class Extras {
     return fitting;
   }
 
-  /** Reads the result and these files of the home folder. @param isHalfWritten leaves out a file, with its subfolder */
+  /** Reads the result and these files of the home folder. @param modeOf tells how a file is open in a state without a marker */
   read(
     listed: readonly FileInfo[],
-    isHalfWritten: (file: FileInfo) => boolean,
+    modeOf: (file: FileInfo) => OpenMode | undefined,
   ): Pick<CheckpointDetails, 'result' | 'home'> {
     const earlier = this.#contents;
     this.#contents = new Map();
@@ -118,6 +119,7 @@ export class Extras {
       if (content !== undefined) this.#contents.set(file.inode, { ...file, isVolatile: wasJustChanged(file), content });
       return content;
     };
+    const isHalfWritten = (file: FileInfo): boolean => /write|stream/.test(modeOf(file) ?? '') && !isLog(file.path);
     const broken = new Set(listed.filter(isHalfWritten).map(({ path }) => topOf(path)));
     const home = listed.flatMap((file) => {
       const content = broken.has(topOf(file.path)) ? undefined : contentOf(this.home, file);
@@ -127,7 +129,8 @@ export class Extras {
     this.savedInHome = new Set(home.map(({ path }) => toRaw(topOf(path))));
     const folder = { ...this.home, checkpointFolder: dirname(this.#options.resultPath) };
     const file = statIn(folder, basename(this.#options.resultPath));
-    const result = file && file.bytes <= MAX_RESULT_BYTES && !isHalfWritten(file) ? contentOf(folder, file) : undefined;
+    const result =
+      file && file.bytes <= MAX_RESULT_BYTES && modeOf(file) === undefined ? contentOf(folder, file) : undefined;
     return { ...(result && { result }), ...(home.length > 0 && { home }) };
   }
 }

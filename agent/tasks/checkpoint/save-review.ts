@@ -8,7 +8,14 @@ import { dirname, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import { failure, success } from '@synkti/core/result';
-import { isLog, isOfTool, isTemporary, openModes, type TaskProcess } from '@synkti/core/tasks/open-files';
+import {
+  isLog,
+  isOfTool,
+  isTemporary,
+  type OpenMode,
+  openModes,
+  type TaskProcess,
+} from '@synkti/core/tasks/open-files';
 import { type GrowingFile, MAX_OPEN_FILES } from '@synkti/core/tasks/queue/checkpoints/checkpoint-details';
 import { intervalOf } from '@synkti/core/tasks/queue/checkpoints/checkpoint-spec';
 import { lostRowsText, neverWholeText } from '@synkti/core/tasks/queue/checkpoints/ways-on';
@@ -58,6 +65,9 @@ interface ReviewedFile extends SavedFile {
 const MAX_INTERVALS = 3;
 /** Another thread or process often needs only a moment to finish its file or its transaction. */
 const SETTLE_MS = 500;
+/** How long `tee` gets to write what it was sent. After a marker, the program can keep it busy with later lines. */
+const RELAY_MS = 10_000;
+const RELAY_AFTER_MARKER_MS = 100;
 const MAX_CLAIM_FILES = 256;
 const MAX_CLAIM_BYTES = MIB;
 const MAX_GUNZIP_BYTES = 32 * MIB;
@@ -111,8 +121,11 @@ export class SaveReview {
 
     if (marker !== null) {
       const flaw = await this.#findFlaw(open, moment, files, awaited ? null : marker);
-      const isUnsettled = flaw === null ? open.some((file) => isInTransit(file, moment)) : this.#refused === null;
-      if (awaited && isUnsettled && elapsedMs < SETTLE_MS) return null;
+      if (awaited && flaw !== null && this.#refused === null && elapsedMs < SETTLE_MS) return null;
+      if (flaw === null && open.some((file) => isInTransit(file, moment) && !isOfWorker(file, moment))) {
+        if (elapsedMs < (awaited ? RELAY_MS : RELAY_AFTER_MARKER_MS)) return null;
+        if (awaited) return refuse('a pipeline has not written the output of the program in time');
+      }
       if (flaw === 'unknown') return refuse('a transaction was open just after the first marker');
       if (flaw !== null) return refuse(this.#onRefused(flaw));
       this.#refused = null;
@@ -120,11 +133,11 @@ export class SaveReview {
     const growing = this.#listGrowing(files, moment, snapshot, request);
     if (marker !== null || growing.length > 0) rows.close();
     const modes = openModes(processes);
-    const isHalfWritten = (file: FileInfo): boolean =>
-      marker === null && /write|stream/.test(modes.get(identityOf(file)) ?? '') && !isLog(file.path);
+    const modeOf = (file: FileInfo): OpenMode | undefined =>
+      marker === null ? modes.get(identityOf(file)) : undefined;
     return success({
       ...snapshot,
-      details: { ...extras.read(inHome, isHalfWritten), ...(growing.length > 0 && { growing }) },
+      details: { ...extras.read(inHome, modeOf), ...(growing.length > 0 && { growing }) },
     });
   }
 

@@ -11,7 +11,7 @@ export function earlierSaveNote(previous: Attempt | undefined, hasCheckpoint: bo
   const { saveProblem, skippedSave, end, canSave, checkpoints, redoneMs } = previous;
   const start = `This execution starts from ${hasCheckpoint ? 'an earlier save' : 'the beginning'}`;
   const cost = `It repeats ${lostWorkText(redoneMs)}.`;
-  const why = skippedSave ?? saveProblem;
+  const why = saveProblem ?? skippedSave;
   if (why !== undefined) return `${start}, because the last save is no checkpoint: ${why}. ${cost}`;
   if (end !== 'lost' || (canSave !== true && checkpoints === undefined)) return null;
   const saved = hasCheckpoint ? 'the last save that was uploaded' : 'the beginning';

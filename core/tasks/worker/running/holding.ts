@@ -46,7 +46,7 @@ import { currentWait, executionOutcome, isProgramActive, removeTask, startProgra
 import { pruneIfCommitted, reconcileSaves } from './saves.ts';
 import type { LostLease } from './task-state.ts';
 import { reconcileTimeLimit } from './time-limit.ts';
-import { reconcileUnsaved } from './unsaved.ts';
+import { noteEarlierSave, reconcileUnsaved } from './unsaved.ts';
 
 /** How often a lease is renewed within its duration. Renewing early leaves time to retry before it expires. */
 const RENEWALS_PER_LEASE = 3;
@@ -89,6 +89,7 @@ export function reconcileTask(
     reconcileTimeLimit(state, task);
     reconcileSaves(state, task);
     reconcileUnsaved(state, task);
+    noteEarlierSave(state, task);
   }
 
   // Only one write may be pending at a time, and `stopIfLeaseExpired` may just have removed the task.

@@ -5,7 +5,6 @@ import { after, type MonoMs, NEVER } from '../../../time.ts';
 import { MINUTE_MS } from '../../../units.ts';
 import type { CopiedLease } from '../../continuation/carried.ts';
 import { isQuietState } from '../../queue/checkpoints/checkpoint-states.ts';
-import { earlierSaveNote } from '../../queue/checkpoints/earlier-save.ts';
 import { type AttemptEnd, committedWorkMs, inheritedWorkMs, truncateTail } from '../../queue/leases.ts';
 import { quotable } from '../../queue/reports/excerpt.ts';
 import type { CheckpointRef, Lease } from '../../queue/task.ts';
@@ -141,9 +140,6 @@ export function handleProgramStarted(
   if (end === 'failed' && restartReason !== undefined && task.restoredFrom === null) {
     emit(state, { type: 'note-task', ...executionId(task), text: restartReason });
   }
-  const previous = task.leaseState.lease?.attempts.findLast(({ fencingToken }) => fencingToken < task.fencingToken);
-  const earlier = task.spec.suspend === true ? null : earlierSaveNote(previous, task.restoredFrom !== null);
-  if (earlier !== null) emit(state, { type: 'add-note', ...executionId(task), text: earlier });
   task.saves.dueMs = nextPeriodicSaveMs(state, task);
   state.cachedData = addCachedData(state.cachedData, cacheableFolders(task.spec));
   clearNodeProblem(state, task);

@@ -265,6 +265,8 @@ export interface SaveState {
   size: { readonly bytes: number; readonly changedBytes: number } | null;
   /** True once this execution has saved a state that differs from the one it started from. */
   hasNewState: boolean;
+  /** True once the node has checked whether this execution has started from the last save of the previous one. */
+  isStartChecked?: true;
   /** How many bytes the last save uploaded, or null if that is unknown. It serves as an estimate for the next save. */
   lastUploadedBytes: number | null;
   /** True once the save after the program's exit has succeeded, or has failed for the last time. */

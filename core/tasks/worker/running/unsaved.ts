@@ -7,6 +7,7 @@ import { showSpan } from '../../../text/format.ts';
 import { after, type MonoMs, NEVER } from '../../../time.ts';
 import { MINUTE_MS } from '../../../units.ts';
 import { intervalOf } from '../../queue/checkpoints/checkpoint-spec.ts';
+import { earlierSaveNote } from '../../queue/checkpoints/earlier-save.ts';
 import { BUSY_NODE_REMEDY, type ChangedFiles, slowSave } from '../../queue/checkpoints/slow-save.ts';
 import { type UnsavedReport, unsavedKey, writeUnsavedReport } from '../../queue/checkpoints/unsaved.ts';
 import { committedWorkMs } from '../../queue/leases.ts';
@@ -32,6 +33,15 @@ export function reconcileUnsaved(state: Writable<'tasks'>, task: WritableTask<'s
     emit(state, { type: 'note-task', ...executionId(task), text: `The checkpoint is not saved: ${overdue.problem}.` });
   }
   if (!scheduleIfFuture(state, saves.reportDueMs)) sendReport(state, task);
+}
+
+/** Says once if the program has started from an earlier save than the last. After a handoff, the lease comes after that start. */
+export function noteEarlierSave(state: Writable<'tasks'>, task: WritableTask<'saves'>): void {
+  if (task.startedMs === null || task.saves.isStartChecked || task.spec.suspend === true) return;
+  task.saves.isStartChecked = true;
+  const previous = task.leaseState.lease?.attempts.findLast(({ fencingToken }) => fencingToken < task.fencingToken);
+  const text = earlierSaveNote(previous, task.restoredFrom !== null);
+  if (text !== null) emit(state, { type: 'add-note', ...executionId(task), text });
 }
 
 /** Records the files of a save. If the save is already reported as slow, that report lacks them. */

@@ -56,9 +56,13 @@ describe('a task that fails', () => {
     const quiet = refOf(quietSeq(4), 400_000);
     const scene = new Scene(RETRY, { isConfirmed: false, otherState: quiet });
     expect(scene.effects('run-task')).toMatchObject([{ restore: RETRY.resume }]);
-    scene.exit(1);
-    expect(scene.lease).toMatchObject({ checkpoint: quiet, tail: expect.stringContaining('the older state') });
     scene.origin = { isConfirmed: false, otherState: RETRY.resume };
+    scene.exit(1);
+    expect(scene.lease).toMatchObject({
+      failures: 0,
+      checkpoint: quiet,
+      tail: expect.stringContaining('the older state'),
+    });
     scene.pass(100_000);
     expect(scene.logged('task-run')).toMatchObject([{ fallback: false }, { fallback: true, restore: quiet.manifest }]);
     scene.exit(1);
