@@ -15,5 +15,5 @@ export function earlierSaveNote(previous: Attempt | undefined, hasCheckpoint: bo
   if (why !== undefined) return `${start}, because the last save is no checkpoint: ${why}. ${cost}`;
   if (end !== 'lost' || (canSave !== true && checkpoints === undefined)) return null;
   const saved = hasCheckpoint ? 'the last save that was uploaded' : 'the beginning';
-  return `This execution starts from ${saved}, because the previous node was lost before it could upload a later save. ${cost}`;
+  return `This execution starts from ${saved}, because any later save was lost with the previous node. ${cost}`;
 }
