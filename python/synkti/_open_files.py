@@ -57,10 +57,11 @@ def flush(marker_folder: Path) -> dict[int, str] | None:
                 continue
             flushed.setdefault(fd, []).append(file)
 
+    # The libraries that hold a text file, such as stdout, pass each line on.
     binary = [
         file
         for fd, files in flushed.items()
-        if fd in inodes and not any(isinstance(one, io.TextIOWrapper) and fd > 2 for one in files)
+        if fd in inodes and not any(isinstance(one, io.TextIOWrapper) for one in files)
         for file in files
     ]
     logs = {_descriptor_of(getattr(one, "stream", None)) for one in found if id(type(one)) in handlers}

@@ -18,7 +18,8 @@ import { ARRAY_INDEX_VARIABLE } from '@synkti/core/tasks/queue/arrays/arrays';
 import { checkpointPrefix, outputPrefix } from '@synkti/core/tasks/queue/keys';
 import { UserError } from '@synkti/core/text/user-error';
 import { errorResponse, type WireRequest, type WireResponse } from '@synkti/emulator/test/internals';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { downloadResults } from '../../src/run/results.ts';
 import { hideDownload } from '../../src/tasks/download/download-rules.ts';
 import { type GetOptions, getFiles } from '../../src/tasks/download/get.ts';
 import { scanFolder } from '../../src/tasks/upload/workdir-files.ts';
@@ -82,6 +83,24 @@ describe('the output of a task', () => {
     expect(await get('train')).toMatchObject({ files: 5, bytes: 12, unchanged: 0, missing: [] });
     expect(contents()).toEqual(files);
     expect(readdirSync(folder)).toHaveLength(5);
+  });
+
+  it('goes into the folder of an interrupted download of `run`, but not into that of a complete one', async () => {
+    await bucket.complete(TRAIN, { a: '1', b: '2' });
+    const { client, store } = bucket;
+    const [reader, { signal }, before] = [queueReader(store, 60_000), new AbortController(), process.cwd()];
+    const { tasks } = await reader.read();
+    const download = (onProgress = (): void => {}) =>
+      downloadResults({ cluster: 'training', client, store, reader, name: 'train', signal, onProgress }, tasks);
+    process.chdir(bucket.directory);
+    onTestFinished(() => process.chdir(before));
+    await expect(download(() => expect.unreachable())).rejects.toThrow();
+    mkdirSync('synkti-results/train/.synkti-download-killed');
+    expect([...(await download()), ...(await download())].map((one) => one.folder)).toEqual([
+      'synkti-results/train',
+      'synkti-results/train_2',
+    ]);
+    expect(readdirSync('synkti-results/train').sort()).toEqual(['a', 'b']);
   });
 
   it('is not hidden by the rules of an earlier download', async () => {
