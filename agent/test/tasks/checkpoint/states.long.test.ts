@@ -79,7 +79,7 @@ describe('a task without markers', () => {
     node.interrupt();
     await expect.poll(cluster.lease).toMatchObject({ state: 'free' });
     const next = cluster.start();
-    await expect.poll(cluster.lease).toMatchObject({ state: 'done', failures: 1 });
+    await expect.poll(cluster.lease).toMatchObject({ state: 'done', failures: 0 });
     expect(cluster.diary()).toEqual(['saves', '2 has 20 10', '3 has 10 10']);
     expect(next.logged('task-run')).toMatchObject([{ fallback: false }, { fallback: true }]);
   });
