@@ -233,10 +233,11 @@ export class SaveReview {
       if (!grows || info.bytes === 0 || claim === 'log' || file.isMapped || isLog(path) || isOfTool(path)) return [];
       if (marker === null && !(wasOpen && info.createdNs < savedNs && !saves.includes(file))) return [];
       if (!wasOpen && file.readStart().includes('\0')) return [];
-      // The program may drop the rows that have followed its marker.
+      // The program may drop the rows that are ahead of its save: those after its marker, and those of its workers.
       const isLate = marker === null || (moment.savers.length === 0 && info.changedNs > marker.changedNs);
-      const bytes = isLate ? Math.min(FIRST_ROWS_BYTES, Math.ceil(info.bytes / 2)) : info.bytes;
-      return { path: info.path, bytes, isInHome, wasOpen, isOfWorker: isOfWorker(file, moment) };
+      const ofWorker = isOfWorker(file, moment);
+      const half = Math.min(wasOpen ? FIRST_ROWS_BYTES : info.bytes, Math.ceil(info.bytes / 2));
+      return { path: info.path, bytes: isLate || ofWorker ? half : info.bytes, isInHome, wasOpen, isOfWorker: ofWorker };
     });
     return growing.sort((a, b) => Number(b.wasOpen) - Number(a.wasOpen)).slice(0, MAX_OPEN_FILES);
   }
