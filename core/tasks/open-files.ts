@@ -51,11 +51,11 @@ export function feedersOf({ pid, parent, input }: TaskProcess, all: readonly Tas
 
 /** Returns a process and all whose output reaches its stdin, the nearest first. @param passes says where to look further */
 export function upstreamOf(
-  process: TaskProcess,
+  member: TaskProcess,
   all: readonly TaskProcess[],
   passes = (_: TaskProcess): boolean => true,
 ): TaskProcess[] {
-  const found = new Set([process]);
+  const found = new Set([member]);
   for (const one of found) if (passes(one)) for (const feeder of feedersOf(one, all)) found.add(feeder);
   return [...found];
 }
@@ -63,11 +63,11 @@ export function upstreamOf(
 /** Returns the mode of each open file by its identity. If a file is open in several ways, the most harmless one counts. */
 export function openModes(all: readonly TaskProcess[]): Map<string, OpenMode> {
   const errors = new Set(all.flatMap(({ outputs }) => outputs.flatMap(({ id, fd }) => (fd === 2 ? id : []))));
-  const getsErrors = (process: TaskProcess): boolean =>
-    upstreamOf(process, all).some(({ input }) => input !== undefined && errors.has(input.id));
-  const modes = all.flatMap((process) => {
-    const isOfLogs = process.files.length > 0 && getsErrors(process);
-    return process.files.map(({ identity, mode }) => [identity, isOfLogs ? 'errors' : mode] as const);
+  const getsErrors = (member: TaskProcess): boolean =>
+    upstreamOf(member, all).some(({ input }) => input !== undefined && errors.has(input.id));
+  const modes = all.flatMap((member) => {
+    const isOfLogs = member.files.length > 0 && getsErrors(member);
+    return member.files.map(({ identity, mode }) => [identity, isOfLogs ? 'errors' : mode] as const);
   });
   return new Map(modes.sort(([, a], [, b]) => OPEN_MODES.indexOf(b) - OPEN_MODES.indexOf(a)));
 }

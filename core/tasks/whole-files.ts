@@ -72,18 +72,18 @@ export const isInTransit = (file: SavedFile, moment: SaveMoment): boolean =>
   );
 
 /** True for a program that gets its data from another process of the task, and can hold some of it back. */
-function readsFromPipe(process: TaskProcess, file: SavedFile, moment: SaveMoment): boolean {
+function readsFromPipe(member: TaskProcess, file: SavedFile, moment: SaveMoment): boolean {
   const { processes, savers } = moment;
-  if (isRelay(process) || savers.includes(process)) return false;
-  const feeders = feedersOf(process, processes);
+  if (isRelay(member) || savers.includes(member)) return false;
+  const feeders = feedersOf(member, processes);
   // In `zcat input.gz | program`, the feeder waits for the program, which has therefore replaced the marker itself.
   if (savers.length === 0) return feeders.some(({ activity }) => activity !== 'writes');
   // A child inherits the stdin and the files of the process that saves, without using them.
-  const isFed = feeders.length > 0 && !savers.some(({ input }) => input?.id === process.input?.id);
+  const isFed = feeders.length > 0 && !savers.some(({ input }) => input?.id === member.input?.id);
   const holders = holdersOf(file, moment);
   // A worker that waits for a queue reads from a pipe too, whereas a rank at a barrier does not.
   const isQueued =
-    process.activity === 'reads' && holders.includes(process) && !holders.some((one) => savers.includes(one));
+    member.activity === 'reads' && holders.includes(member) && !holders.some((one) => savers.includes(one));
   return isFed || isQueued;
 }
 
