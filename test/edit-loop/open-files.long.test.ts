@@ -162,7 +162,8 @@ for step in steps():
 file.close(); os.remove(home + "large"); os.rename(home + "rows", "rows")
 subprocess.Popen(["sleep", "600"])`);
   expect([code, results('fit').rows], said).toEqual([0, ROWS]);
-  for (const text of ['The checkpoint lacks "~/synkti-test-large"', 'from 2', 'killed them: "sleep"']) expect(said).toContain(text);
+  for (const text of ['The checkpoint lacks "~/synkti-test-large"', 'from 2', 'killed them: "sleep"'])
+    expect(said).toContain(text);
   expect(JSON.parse((await lab.synkti('tasks', 'show', 'fit', '--json')).out)).toMatchObject({
     result: { best: 41 },
   });

@@ -36,7 +36,9 @@ const MIXED = `sh -c 'echo first; echo oops > /dev/stderr; printf "synkti: last"
 const FAIL_ONCE = '[ $SYNKTI_FENCING_TOKEN = 2 ]';
 
 it('gives a file to each execution, and leaves it to the caller too', async () => {
-  const { code, out, err } = await shell(`{ run --retries 1 sh -c 'cat; echo $SYNKTI_FENCING_TOKEN; ${FAIL_ONCE}' && cat; } < n`);
+  const { code, out, err } = await shell(
+    `{ run --retries 1 sh -c 'cat; echo $SYNKTI_FENCING_TOKEN; ${FAIL_ONCE}' && cat; } < n`,
+  );
   expect([code, out], err).toEqual([0, '1\n2\n1\n1\n2\n2\n1\n2\n']);
 });
 

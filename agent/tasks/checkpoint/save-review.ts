@@ -237,7 +237,13 @@ export class SaveReview {
       const isLate = marker === null || (moment.savers.length === 0 && info.changedNs > marker.changedNs);
       const ofWorker = isOfWorker(file, moment);
       const half = Math.min(wasOpen ? FIRST_ROWS_BYTES : info.bytes, Math.ceil(info.bytes / 2));
-      return { path: info.path, bytes: isLate || ofWorker ? half : info.bytes, isInHome, wasOpen, isOfWorker: ofWorker };
+      return {
+        path: info.path,
+        bytes: isLate || ofWorker ? half : info.bytes,
+        isInHome,
+        wasOpen,
+        isOfWorker: ofWorker,
+      };
     });
     return growing.sort((a, b) => Number(b.wasOpen) - Number(a.wasOpen)).slice(0, MAX_OPEN_FILES);
   }
