@@ -168,6 +168,7 @@ export function handleProgramEnded(
   if (event.missingProgram !== undefined) task.exit = { ...task.exit, missingProgram: event.missingProgram };
   if (event.isPermanent === true) task.exit = { ...task.exit, isPermanent: true };
   if (event.hasState === true) task.exit = { ...task.exit, hasState: true };
+  if (event.skippedSave !== undefined) task.exit = { ...task.exit, skippedSave: event.skippedSave };
   if (event.hasOtherFiles === true) task.exit = { ...task.exit, hasOtherFiles: true };
   // A program that succeeds while its stop waits for an image has done all of its work.
   if (event.endedByItself === true && exitCode === 0 && stopsWithImage(task)) task.stopReason = null;

@@ -219,6 +219,8 @@ export interface ProgramExit {
   readonly isPermanent?: boolean;
   /** True if the program has failed, but has left a state that is worth saving, although no marker confirms it. */
   readonly hasState?: boolean;
+  /** Why the program's last save has got no snapshot. This is absent if it has got one. */
+  readonly skippedSave?: string;
   /** True if the program may have left files to keep, apart from its output folder and its checkpoint. */
   readonly hasOtherFiles?: boolean;
   /** True if the program failed so close to an outage of S3 that this may be the cause. That uses no retry either. */
@@ -265,6 +267,8 @@ export interface SaveState {
   size: { readonly bytes: number; readonly changedBytes: number } | null;
   /** True once this execution has saved a state that differs from the one it started from. */
   hasNewState: boolean;
+  /** True once the node has checked whether this execution has started from the last save of the previous one. */
+  isStartChecked?: true;
   /** How many bytes the last save uploaded, or null if that is unknown. It serves as an estimate for the next save. */
   lastUploadedBytes: number | null;
   /** True once the save after the program's exit has succeeded, or has failed for the last time. */

@@ -6,10 +6,11 @@
 import { showSpan } from '../../../text/format.ts';
 import { after, type MonoMs, NEVER } from '../../../time.ts';
 import { MINUTE_MS } from '../../../units.ts';
+import { intervalOf } from '../../queue/checkpoints/checkpoint-spec.ts';
+import { earlierSaveNote } from '../../queue/checkpoints/earlier-save.ts';
 import { BUSY_NODE_REMEDY, type ChangedFiles, slowSave } from '../../queue/checkpoints/slow-save.ts';
 import { type UnsavedReport, unsavedKey, writeUnsavedReport } from '../../queue/checkpoints/unsaved.ts';
 import { committedWorkMs } from '../../queue/leases.ts';
-import type { TaskSpec } from '../../queue/task.ts';
 import type { ReadonlyState, ReadonlyTask, Writable, WritableTask } from '../access.ts';
 import { callStore } from '../requests.ts';
 import { emit, executionId, log, scheduleIfFuture } from '../step.ts';
@@ -18,8 +19,6 @@ import { workDoneMs } from './program.ts';
 import { hasUnsavedState } from './saves.ts';
 import type { CheckpointUpload } from './task-state.ts';
 
-/** This stands in for the interval of a task that has none. */
-const DEFAULT_PATIENCE_MS = 10 * MINUTE_MS;
 const REPORT_RETRY_MS = MINUTE_MS;
 
 export function reconcileUnsaved(state: Writable<'tasks'>, task: WritableTask<'saves'>): void {
@@ -34,6 +33,15 @@ export function reconcileUnsaved(state: Writable<'tasks'>, task: WritableTask<'s
     emit(state, { type: 'note-task', ...executionId(task), text: `The checkpoint is not saved: ${overdue.problem}.` });
   }
   if (!scheduleIfFuture(state, saves.reportDueMs)) sendReport(state, task);
+}
+
+/** Says once if the program has started from an earlier save than the last. After a handoff, the lease comes after that start. */
+export function noteEarlierSave(state: Writable<'tasks'>, task: WritableTask<'saves'>): void {
+  if (task.startedMs === null || task.saves.isStartChecked || task.spec.suspend === true) return;
+  task.saves.isStartChecked = true;
+  const previous = task.leaseState.lease?.attempts.findLast(({ fencingToken }) => fencingToken < task.fencingToken);
+  const text = earlierSaveNote(previous, task.restoredFrom !== null);
+  if (text !== null) emit(state, { type: 'add-note', ...executionId(task), text });
 }
 
 /** Records the files of a save. If the save is already reported as slow, that report lacks them. */
@@ -51,10 +59,8 @@ export function handleSaveBegun(
   if (isReported) saves.problem = slowSaveText(state, task, upload);
 }
 
-const patienceMs = ({ checkpoint }: TaskSpec): number => checkpoint?.intervalMs ?? DEFAULT_PATIENCE_MS;
-
 function slowSaveText(state: ReadonlyState, task: ReadonlyTask, { files }: CheckpointUpload): string {
-  const why = `saving it takes longer than ${showSpan(patienceMs(task.spec))}`;
+  const why = `saving it takes longer than ${showSpan(intervalOf(task.spec))}`;
   const remedy = `Keep fewer files, or ${BUSY_NODE_REMEDY}`;
   return explainSlowSave(state, task, files === undefined ? { why, remedy } : slowSave(why, files));
 }
@@ -71,7 +77,7 @@ function findOverdueSave(
     return { atMs: after(saves.lastSavedMs ?? startedMs, intervalMs ?? 0), problem: saves.problem };
   }
   if (saves.upload !== null) {
-    const atMs = after(saves.upload.startedMs, patienceMs(spec));
+    const atMs = after(saves.upload.startedMs, intervalOf(spec));
     // With a short interval, the save is overdue before the next renewal of the lease has shown whether S3 works.
     const { failures, workedMs } = state.outage;
     if (failures === null && (workedMs ?? 0) <= saves.upload.startedMs) return null;
