@@ -43,6 +43,8 @@ const SOURCES = {
   'run-pins.py': { path: 'node-scripts/run/pins.py' },
   'run-environment.py': { path: 'node-scripts/run/environment.py' },
   'run-cached-models.py': { path: 'node-scripts/run/cached_models.py' },
+  'run-inputs.py': { path: 'node-scripts/run/inputs.py' },
+  'run-sitecustomize.py': { path: 'node-scripts/run/sitecustomize.py' },
   'run-notebook.py': { path: 'node-scripts/run/notebook.py' },
   'synkti-__init__.py': { path: '../python/synkti/__init__.py' },
   'synkti-_errors.py': { path: '../python/synkti/_errors.py' },

@@ -17,6 +17,7 @@ from os.path import dirname, exists, isdir, islink, join, lexists, realpath
 
 MODULE = "_synkti_environment"
 MODELS = "_synkti_models"
+INPUTS = "_synkti_inputs"
 HOOK = f"import sys; sys.flags.ignore_environment and __import__('{MODULE}').separate()\n"
 PIP_STAND_IN = f"""import importlib, runpy, sys, {MODULE}
 {MODULE}.separate()
@@ -147,6 +148,9 @@ def create(prefix: str) -> None:
     write(join(packages, f"{MODULE}.py"), read(__file__))
     write(join(packages, f"{MODULE}.pth"), HOOK.encode())
     write(join(packages, "pip.py"), PIP_STAND_IN.encode())
+    # A command can replace PYTHONPATH, or tell Python to ignore it.
+    os.symlink(join(dirname(realpath(__file__)), "lib", f"{INPUTS}.py"), join(packages, f"{INPUTS}.py"))
+    write(join(packages, f"{INPUTS}.pth"), f"import sys; sys.version_info < (3, 8) or __import__('{INPUTS}')\n".encode())
     use_cached_models(packages)
     if is_mirrored:
         mirror(shared, prefix, packages)

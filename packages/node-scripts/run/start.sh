@@ -51,6 +51,8 @@ synkti_locale() {
 
 export PATH="$PWD/.synkti-run/bin:$PATH"
 export PYTHONPATH="$PWD/.synkti-run/lib${PYTHONPATH:+:$PYTHONPATH}"
+# inputs.py ends this process if one of its children misses an input.
+export SYNKTI_PROGRAM_PID=$$
 if [ -f .synkti-run/stdin ]; then exec <.synkti-run/stdin; fi
 if [ -n "$SYNKTI_STDOUT_FILE" ]; then exec >>"$SYNKTI_STDOUT_FILE"; fi
 unset SYNKTI_STDOUT_FILE

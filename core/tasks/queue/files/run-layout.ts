@@ -9,6 +9,7 @@
  *     .synkti-run/bootstrap.py              gets pip and uv for the setup
  *     .synkti-run/pins.py                   repeats the versions of an earlier setup
  *     .synkti-run/lib/, bin/                on PYTHONPATH and on PATH
+ *     .synkti-run/left-out                  the names of the inputs that are not sent, for lib/_synkti_inputs.py
  *     .synkti-run/layers.json               the tasks of `--results-from`, for python/synkti/_writers.py
  *     .synkti-run/choices.json              the options of `run` that change the results, if any
  *     .synkti-run/stdin                     the file from which the user has redirected the input, if any

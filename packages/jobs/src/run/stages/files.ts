@@ -24,6 +24,8 @@ export function addedFiles(draft: Draft): ZipEntry[] {
       ...packages.files,
       ...draft.results.files,
       ...inFolder('lib', { ...libraryFiles(), ...program.files, ...request.files }),
+      'lib/sitecustomize.py': embeddedFile('run-sitecustomize.py'),
+      'lib/_synkti_inputs.py': embeddedFile('run-inputs.py'),
       'start.sh': embeddedFile('run-start.sh'),
       'project.sh': projectScript(inputs.project, packages, start),
     }),
