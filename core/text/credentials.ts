@@ -74,6 +74,12 @@ const MAX_KEY_FILE_BYTES = 1_048_576;
 const SETTINGS_FILE = /(^|\/)\.(npmrc|Renviron|flaskenv)$/;
 /** A value that starts with a dollar sign only names a variable. */
 const SETTING = /(\w+)[ \t]*=[ \t]*["']?([^\s"'$][^\r\n"']*)/g;
+/** Scripts and the files of Terraform are code, so only a literal that is clearly a credential counts. */
+const CODE_FILE = /\.(tf|tfvars(\.json)?|sh|bash|zsh)$/;
+const LITERAL = /(\w+)"?[ \t]*(?:=|(?<="):)[ \t]*(?:"([^"$`\r\n]{8,})"|'([^'\r\n]{8,})'|([^\s"'$`;(]{8,})(?![^\s;]))/g;
+/** Matches a placeholder of a template, and a reference of Terraform. */
+const NO_VALUE =
+  /your|xxx|change.?me|example|placeholder|^<|\.\.\.|^(var|local|data|module|each|[a-z]+_\w+)\.[a-z]|^[~.]+\//i;
 /** A file that consists of one word is a credential if that word starts like a token, or if the file's name says so. */
 const MAX_WORD_BYTES = 512;
 const KNOWN_TOKEN = /^(gh[pousr]_|github_pat_|glpat-|hf_|sk-|xox\w-|A[KS]IA)[\w-]{12}/;
@@ -106,6 +112,12 @@ export function holdsCredentials({ paths, bytes, read }: UploadedFile): boolean 
   return paths.some((path) => hasPrivateContent(path, text));
 }
 
+const hasLiteralCredential = (text: string): boolean =>
+  [...text.matchAll(LITERAL)].some(([, name = '', ...forms]) => {
+    const value = forms.join('');
+    return !NO_VALUE.test(value) && (isSecretVariable(name, value) || KNOWN_TOKEN.test(value) || hasPassword(value));
+  });
+
 /** True if no upload may send this file unless the user has said so. */
 export function mayHoldCredentials(file: UploadedFile): boolean {
   const paths = file.paths.filter((path) => !IN_PACKAGE.test(path));
@@ -114,6 +126,12 @@ export function mayHoldCredentials(file: UploadedFile): boolean {
     return [...file.read().matchAll(SETTING)].some(([, name = '', value = '']) => mayBeSecretVariable(name, value));
   }
   if (paths.some((path) => SETTINGS_FILE.test(path) || SUSPECT_FILE.test(path))) return true;
+  if (
+    paths.some((path) => CODE_FILE.test(path)) &&
+    file.bytes <= MAX_KEY_FILE_BYTES &&
+    hasLiteralCredential(file.read())
+  )
+    return true;
   const word = file.bytes > MAX_WORD_BYTES ? undefined : /^(\S{8,})\s*$/.exec(file.read())?.[1];
   if (word !== undefined && (KNOWN_TOKEN.test(word) || paths.some((path) => WORD_FILE.test(path)))) return true;
   const ending = paths.map((path) => /\.(pem|key)$/i.exec(path)?.[1]?.toLowerCase()).find(Boolean);
@@ -188,3 +206,7 @@ export const mayBeSecretVariable = (name: string, value: string): boolean =>
   DOUBTFUL_VALUE.test(value) ||
   KNOWN_TOKEN.test(value) ||
   (DOUBTFUL_NAME.test(name) && !/^(true|false|yes|no|\d{0,3})$/i.test(value) && !PATH.test(value));
+
+/** True if a task or a call may not contain this value unless the user insists. A shorter one would match by chance. */
+export const isProtectedValue = (name: string, value: string): boolean =>
+  value.length >= 8 && !/^(OLD)?PWD$/.test(name) && mayBeSecretVariable(name, value);

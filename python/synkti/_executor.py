@@ -22,6 +22,7 @@ from typing import Any, ParamSpec, TypeVar
 
 from ._bridge import Target, field_name, say, task_fields
 from ._calls.chunks import are_plain_iterables, iterate_chunk_results, split_into_chunks
+from ._calls.credentials import Credentials
 from ._calls.earlier import EarlierWork, call_fingerprint
 from ._calls.fingerprint import fingerprint
 from ._calls.inherited import InheritedState
@@ -158,6 +159,8 @@ class Executor(concurrent.futures.Executor):
         self._setup, self._updates = NO_SETUP, files.updates
         self._inherited = InheritedState()
         self._scheduler = Scheduler(work, self._earlier.batches, files)
+        self._credentials = Credentials(target, fields.get("without") or [])
+        self._scheduler.packer.check = self._credentials.check
         self._scheduler.start()
         weakref.finalize(self, self._scheduler.advance, Phase.FINISHING).atexit = False
 
@@ -212,9 +215,12 @@ class Executor(concurrent.futures.Executor):
                 raise scheduler.broken_error()
             if scheduler.phase != Phase.OPEN or not scheduler.is_alive():
                 raise RuntimeError("cannot schedule new futures after shutdown, or in a forked process")
+            self._credentials.refresh()
             try:
                 self._pack_initializer()
                 packed = scheduler.packer.add(fn, args, kwargs)
+            except UsageError:
+                raise
             except Exception as error:
                 with_note(error, _pickling_advice(error, self._initializer is not None))
                 raise

@@ -58,6 +58,7 @@ import {
 } from './execution-program.ts';
 import { ExecutionStreams } from './execution-streams.ts';
 import { failedStart, withDiskProblem } from './full-disk.ts';
+import { withMissedInputs } from './missed-inputs.ts';
 import { Monitor } from './monitor.ts';
 import { notifyProgram } from './notify-hook.ts';
 import { StartFailed } from './pending-container.ts';
@@ -286,7 +287,7 @@ export class Execution {
     const { dataBytes } = this.#inputs;
     const use = { ...this.#options, folders, user: this.#user, dataBytes, freeBytesAtStart: this.#freeBytesAtStart };
     this.#containerRemoval = program.removed;
-    const ended = await this.#finishCheckpoints(await program.ended);
+    const ended = await withMissedInputs(await this.#finishCheckpoints(await program.ended), use);
     const exit = await withDiskProblem(await this.#inputs.withDataProblem(ended), use, program.removed);
     return withResultFile(exit, { ...use, streams: this.#streams }, this.#abortController.signal);
   }

@@ -15,7 +15,7 @@ export { planRun, type RunPlan, type RunRequest } from '../src/run/plan.ts';
 export { withoutNotebookRunner } from '../src/run/program.ts';
 export { projectRoot } from '../src/run/project.ts';
 export { pythonAdvice, refuseExcludedPython } from '../src/run/python-version.ts';
-export { findRefusals, goingWithout, refusalsText, refuseInPython } from '../src/run/refusals.ts';
+export { findRefusals, goingWithout, likelyChanges, refusalsText, refuseInPython } from '../src/run/refusals.ts';
 export { createResultFolder, createResultsRoot, downloadResults } from '../src/run/results.ts';
 export { type InheritedSettings, readInherited, withChangedSettings, withSettings } from '../src/run/settings.ts';
 export { outerRoot } from '../src/run/surroundings.ts';

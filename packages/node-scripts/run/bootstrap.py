@@ -26,7 +26,9 @@ def bundled_wheels() -> list[Path]:
     ensurepip = importlib.util.find_spec("ensurepip")
     if ensurepip is None or ensurepip.origin is None:
         return []
-    for folder in filter(None, [sysconfig.get_config_var("WHEEL_PKG_DIR"), Path(ensurepip.origin).with_name("_bundled")]):
+    for folder in filter(
+        None, [sysconfig.get_config_var("WHEEL_PKG_DIR"), Path(ensurepip.origin).with_name("_bundled")]
+    ):
         wheels = [sorted(Path(folder).glob(f"{name}-*.whl")) for name in SEEDS]
         if all(wheels):
             return [listed[-1] for listed in wheels]
@@ -68,7 +70,9 @@ class Bootstrap:
             sys.exit(NO_VENV)
 
 
-def install_tools(pip: list[str], needed: list[str], folder: Path, user: dict[str, Any] | None, run: Callable[..., None]) -> None:
+def install_tools(
+    pip: list[str], needed: list[str], folder: Path, user: dict[str, Any] | None, run: Callable[..., None]
+) -> None:
     """Installs the tools into `folder`, from the user's index if it has them, and otherwise from pip's default one.
 
     The user's index can be a mirror without which nothing is reached, or have only their private packages.

@@ -150,7 +150,9 @@ def create(prefix: str) -> None:
     write(join(packages, "pip.py"), PIP_STAND_IN.encode())
     # A command can replace PYTHONPATH, or tell Python to ignore it.
     os.symlink(join(dirname(realpath(__file__)), "lib", f"{INPUTS}.py"), join(packages, f"{INPUTS}.py"))
-    write(join(packages, f"{INPUTS}.pth"), f"import sys; sys.version_info < (3, 8) or __import__('{INPUTS}')\n".encode())
+    write(
+        join(packages, f"{INPUTS}.pth"), f"import sys; sys.version_info < (3, 8) or __import__('{INPUTS}')\n".encode()
+    )
     use_cached_models(packages)
     if is_mirrored:
         mirror(shared, prefix, packages)

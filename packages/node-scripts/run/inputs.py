@@ -173,7 +173,11 @@ def only_prepares(frame: FrameType, path: str) -> bool:
             calls = [getattr(one.value, "func", None) for one in inner if isinstance(one, ast.Expr)]
             names = " ".join(getattr(one, "attr", getattr(one, "id", "?")) for one in calls)
             others = re.sub(r"\b(m(k|ake)_?dir\w*|rmtree|remove|unlink|print|info|debug|warning)\b", "", names)
-            is_plain = all(isinstance(one, (ast.Expr, ast.Pass, ast.Try, ast.Raise, ast.If)) for one in inner if isinstance(one, ast.stmt))
+            is_plain = all(
+                isinstance(one, (ast.Expr, ast.Pass, ast.Try, ast.Raise, ast.If))
+                for one in inner
+                if isinstance(one, ast.stmt)
+            )
             if is_plain and not others.strip() and re.search("dir|rmtree|remove|unlink", names):
                 if re.search("rmtree|remove|unlink", names):
                     forget(path)
@@ -230,7 +234,12 @@ def on_pattern(*pieces: Any) -> None:
                 search(f"{folder}/{name}", rest if rest[0] == "**" else rest[1:])
 
     start = os.path.realpath("/".join(parts[:fixed]) or "/")
-    search(start if start in children else next((one for one in ancestors(start) if "unlisted" in paths.get(one, "")), start), parts[fixed:])
+    search(
+        start
+        if start in children
+        else next((one for one in ancestors(start) if "unlisted" in paths.get(one, "")), start),
+        parts[fixed:],
+    )
 
 
 def on_command(command: Any) -> None:

@@ -275,7 +275,10 @@ async def solve_conda(conda: dict[str, Any], constraints: list[str]) -> Any:
             support = [one for one in listed if CONDA_SUPPORT.fullmatch(conda_name(one))]
             any_patch = [re.sub(r"^(?:.*::)?python==?(\d+\.\d+)\.\d+$", r"python=\1", one) for one in listed]
             if listed != [without_build(one) for one in listed]:
-                print("Note: the listed builds do not fit this node, so it uses other builds of the same versions.", flush=True)
+                print(
+                    "Note: the listed builds do not fit this node, so it uses other builds of the same versions.",
+                    flush=True,
+                )
                 listed = [without_build(one) for one in listed]
             elif support:
                 print("Note: the node chooses its own system libraries, in place of:", *support, flush=True)

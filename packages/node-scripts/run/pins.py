@@ -35,7 +35,9 @@ DOWNLOAD_FAILED = (
     r"|Read timed out|Max retries exceeded|HTTP error (5\d\d|408|429)|IncompleteRead|incomplete-download|from versions: none"
 )
 UNREACHABLE = "The node cannot reach the package index. Check its route to the internet, and the settings of pip."
-LOST_COMMIT = r"not our ref|unadvertised object|unknown revision|bad object|failed to find|find remote ref|conflicting URLs"
+LOST_COMMIT = (
+    r"not our ref|unadvertised object|unknown revision|bad object|failed to find|find remote ref|conflicting URLs"
+)
 
 
 class InstallError(Exception):
@@ -243,10 +245,16 @@ class Pins:
                 break
             except SolverError as error:
                 versions = {name: pin.partition(" ")[0] for name, pin in pins.items()}
-                named = [name for name, pin in pins.items() if re.search(rf"(?<![\w.-]){re.escape(name)} ?=={re.escape(pin)}", str(error))]
+                named = [
+                    name
+                    for name, pin in pins.items()
+                    if re.search(rf"(?<![\w.-]){re.escape(name)} ?=={re.escape(pin)}", str(error))
+                ]
                 if not pins:
                     raise
-                pins = versions if versions != pins else {name: pins[name] for name in pins if named and name not in named}
+                pins = (
+                    versions if versions != pins else {name: pins[name] for name in pins if named and name not in named}
+                )
         self.steps["conda"] = {one.name.normalized: f"{one.version} {one.build}" for one in records}
         if self.is_check and self.steps["conda"] != given:
             raise SystemExit("The packages of conda would change.")

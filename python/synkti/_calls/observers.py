@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import functools
+import importlib
 import os
 import re
 import sys
@@ -19,31 +20,27 @@ from .settings import modules_in
 
 # A call that tries more names than this is searching, and does not depend on one of them.
 MAX_VARIABLES = 200
-READERS = ("os", "posixpath", "collections.abc", "_collections_abc")
 
 
-def observe_variables(is_own: Callable[[types.FrameType], bool], report: Callable[[str], None]) -> None:
-    """Patches `os.environ` to report each variable that the user's own code looks up in vain."""
+def observe_inputs(is_own: Callable[[types.FrameType], bool], tell: Callable[[Kind, str], None]) -> None:
+    """Lets the task's observer of inputs (packages/node-scripts/run/inputs.py) fail the calls instead of the task."""
+    observer: Any = importlib.import_module("_synkti_inputs")
     missed: set[str] = set()
 
-    class Environ(os._Environ):  # type: ignore[type-arg]
-        def __getitem__(self, name: str) -> Any:
-            try:
-                return super().__getitem__(name)
-            except KeyError:
-                frame = sys._getframe(1)
-                # These are the frames of `os.getenv`, `expandvars`, `get`, and `in`.
-                while frame.f_back and frame.f_globals.get("__name__") in READERS:
-                    frame = frame.f_back
-                if name not in missed and len(missed) < MAX_VARIABLES and is_own(frame):
-                    missed.add(name)
-                    report(name)
-                raise
+    def report(kind: str, name: str, _: types.FrameType) -> None:
+        if name in missed or (kind == "variable" and len(missed) >= MAX_VARIABLES):
+            return
+        missed.add(name)
+        if kind == "variable":
+            return tell(Kind.MISSED_VARIABLE, name)
+        path = observer.shown(name)
+        tell(
+            Kind.MISSED_SETTINGS,
+            f"The call uses {path}, which exists here but was not sent.\n"
+            "If it is an input, create the Executor with it or its folder in data=[...], and otherwise in without=[...].",
+        )
 
-        def __reduce_ex__(self, _: Any) -> Any:
-            return object.__new__, (os._Environ,), vars(self)
-
-    os.environ.__class__ = Environ
+    observer.is_own, observer.report, observer.sees_all = is_own, report, True
 
 
 def observe_output(report: Callable[[], None]) -> None:

@@ -55,6 +55,8 @@ class Packer:
     ) -> None:
         self._folder, self._max_packs, self._find_names = folder, max_packs, find_names
         self._make_pickler = SortingPickler if sorts_sets else CallPickler
+        # This sees each new piece before a pack has it, and can raise.
+        self.check: Callable[[bytes | bytearray | memoryview], None] = lambda _: None
         self._lock = threading.Lock()
         self._pack = self._size = 0
         self._file = self.path(0).open("wb")
@@ -142,6 +144,7 @@ class Packer:
         segment = self._known.get(digest)
         # A task can name only a few packs.
         if segment is None or (segment.pack not in self._packs and len(self._packs) >= self._pack_limit):
+            self.check(piece)
             segment = Segment(self._pack, self._size, len(piece))
             self._size += self._file.write(piece)
             if digest and (len(self._known) < MAX_DIGESTS or len(piece) >= COMPARED_BYTES.start):

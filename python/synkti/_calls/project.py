@@ -18,7 +18,7 @@ PYTHON = f"{sys.version_info.major}.{sys.version_info.minor}"
 # These modules run on a node. A test checks that they are exactly what task.py imports.
 NODE_MODULES = (
     "__init__ caches children copies fingerprint formats guard initial libraries links observers pace pickling process "
-    "script settings snapshots stored task variables worker"
+    "script seeds settings snapshots stored task variables worker"
 ).split()
 
 

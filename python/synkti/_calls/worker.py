@@ -12,7 +12,6 @@ import pickle
 import re
 import select
 import signal
-import struct
 import sys
 import threading
 import time
@@ -20,7 +19,7 @@ import traceback
 import types
 import warnings
 from collections import deque
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import IO, Any
@@ -32,10 +31,10 @@ from .children import Children
 from .copies import ItemArguments
 from .formats import ATOMS, Kind, ListedCall, Segment, Wave, callers_class, record_bytes
 from .initial import named_functions
-from .observers import CallCode, SettingsObserver, observe_output, observe_variables
-from .pickling import uses_name
+from .observers import CallCode, SettingsObserver, observe_inputs, observe_output
 from .process import CALL_START, FILLS_CACHE, ITEM_START, Link
 from .script import LoadedCall, Script
+from .seeds import Seeds
 from .settings import is_project_file, modules_in, settings_of, variables_of
 
 # The most warnings that a task forwards. One whose text differs for each call would bury all others.
@@ -59,6 +58,7 @@ class Worker:
         self._settings: dict[str, list[Any]] = {}
         self._has_run_chunk = False
         self._arguments = ItemArguments(self._note)
+        self._seeds = Seeds(self._project)
         self._code = CallCode(self._project)
         self._observer = SettingsObserver(wave["settings"], self._code, self._tell)
         # The script's functions in the initializer and in the calls so far, by their code.
@@ -108,7 +108,7 @@ class Worker:
         self._children.install()
         sys.argv = [self._wave["program"].replace(self._wave["project"] + os.sep, self._project + os.sep)]
         sys.argv += self._wave["arguments"]
-        observe_variables(self._is_own, lambda name: self._tell(Kind.MISSED_VARIABLE, name))
+        observe_inputs(self._is_own, self._tell)
         observe_output(lambda: self._tell(Kind.PRINTED, ""))
 
     def _is_own(self, frame: types.FrameType) -> bool:
@@ -130,8 +130,7 @@ class Worker:
         try:
             call = self._load(self._wave["initializer"])
             before = dict(variables_of(self._modules))
-            states = random_states()
-            with self._observer.running():
+            with self._observer.running(), self._seeds.initializing(named_functions(call.function)):
                 self._script.initialize(call)
         except BaseException as error:
             self._send(
@@ -143,21 +142,12 @@ class Worker:
         after = settings_of(same, self._project, self._wave["compared"])
         self._settings = {name: one for name, one in self._settings.items() if after.get(name, [None])[0] == one[0]}
         self._modules.update(modules_in(self._project))
-        codes = [one.__code__ for one in named_functions(call.function)]
-        names_seed = any(uses_name(code, name) for code in codes for name in ("seed", "manual_seed"))
-        # A module that the initializer has imported has no earlier state, so only its name can show that it was meant.
-        if names_seed and any(
-            state != states[name] if name in states else any(uses_name(code, name.split(".")[-1]) for code in codes)
-            for name, state in random_states().items()
-        ):
-            self._note(
-                "Every call is reseeded, so the initializer's seed has no effect on it. Set the seed in the call."
-            )
         return True
 
     def _load(self, segments: list[Segment]) -> LoadedCall:
         call = self._script.load(io.BufferedReader(SegmentReader(segments, self._packs)))
         self._children.start_call()
+        self._seeds.watch_names(one.__globals__ for one in call.functions)
         self._functions.update((one.__code__, one) for one in call.functions)
         if len(sys.modules) != self._module_count:
             # The variables are read before the call, which may change them.
@@ -211,7 +201,7 @@ class Worker:
     def _make(self, call: LoadedCall, args: Sequence[Any]) -> tuple[Kind, bytes]:
         """Calls the function with these arguments, and publishes the start time for the check of the time limit."""
         self._link.status[ITEM_START] = time.monotonic()
-        outcome = run(call.function, args, call.kwargs, call.tokens)
+        outcome = run(call, args, self._seeds)
         self._link.status[ITEM_START] = 0
         return outcome
 
@@ -287,41 +277,17 @@ class SegmentReader(io.RawIOBase):
         return count
 
 
-def run(
-    function: Callable[..., Any], args: Sequence[Any], kwargs: dict[str, Any], tokens: dict[type, str]
-) -> tuple[Kind, bytes]:
+def run(call: LoadedCall, args: Sequence[Any], seeds: Seeds) -> tuple[Kind, bytes]:
     """Calls the function with fresh random seeds, and returns the kind and the body of its record."""
-    advice = ""
+    advice, tokens = "", call.tokens
     try:
-        reseed()
-        value = function(*args, **kwargs)
+        seeds.reseed()
+        value = call.function(*args, **call.kwargs)
+        seeds.check()
         advice = f"The call returned a value of type {type(value).__name__}, which cannot be pickled."
         return Kind.RETURNED, dumps(value, tokens)
     except BaseException as error:
         return Kind.RAISED, exception_bytes(error, tokens, advice)
-
-
-def reseed() -> None:
-    """Gives the global random generators new seeds, so that one call's seed does not decide the next call's numbers."""
-    for name, arguments in _SEEDS.items():
-        if seed := getattr(sys.modules.get(name), "seed", None):
-            seed(*arguments())
-
-
-def random_states() -> dict[str, bytes]:
-    """Returns the pickled state of each imported global random generator, or for PyTorch its seed."""
-    getters = {"random": "getstate", "numpy.random": "get_state", "torch": "initial_seed"}
-    found = {name: getattr(sys.modules.get(name), getter, None) for name, getter in getters.items()}
-    return {name: pickle.dumps(get()) for name, get in found.items() if get}
-
-
-# Returns the arguments of `seed`, by module. Without an argument, the first two take several times as long as a trivial
-# item of a chunk.
-_SEEDS: dict[str, Callable[[], tuple[Any, ...]]] = {
-    "random": lambda: (int.from_bytes(os.urandom(16), "little"),),
-    "numpy.random": lambda: (struct.unpack("4I", os.urandom(16)),),
-    "torch": tuple,
-}
 
 
 class OutcomePickler(cloudpickle.Pickler):  # type: ignore[misc]

@@ -11,6 +11,7 @@ export type FailureCause =
   | 'changed its data'
   | 'download failed'
   | 'unsafe load'
+  | 'missing input'
   | `SIG${string}`
   | `probably ${string}`;
 
@@ -31,6 +32,8 @@ const FINDINGS = {
   cause: optional((field) => field.text(/^[\w ]{1,40}$/, 'a cause') as FailureCause),
   /** The file that the program has changed, inside its data. */
   changedFile: optional((field) => field.text(/^[\s\S]{0,1000}$/, 'a path')),
+  /** The variables of the user's shell that a library has read in vain, with spaces between them. */
+  unsetVariables: optional((field) => field.text(/^[\w ]{1,1000}$/, 'names of variables')),
   /** True if the setup has failed, so that the output in the tail is that of the setup. */
   isOfSetup: optional((field) => field.boolean(false)),
   installer: optional((field): InstallerFailure => field.kept(INSTALLER_FAILURE)),

@@ -160,6 +160,7 @@ export function handleProgramEnded(
   const findings = {
     ...(cause && { cause }),
     ...(changedFile && { changedFile }),
+    ...(event.unsetVariables && { unsetVariables: event.unsetVariables }),
     ...(isOfSetup && { isOfSetup }),
     ...(installer && { installer }),
   };

@@ -2,6 +2,7 @@
  * What `synkti.Executor` asks for. Its work is one ordinary array, which grows by a member for each batch of calls. The
  * calls are the local data of the members, and their outcomes are the output. python/synkti/_calls has the formats.
  */
+import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { inParallel } from '@synkti/aws/parallel';
@@ -11,6 +12,7 @@ import { memberId } from '@synkti/core/tasks/queue/arrays/member-id';
 import { BOUNDS } from '@synkti/core/tasks/queue/fields';
 import { CALL_OUTCOMES } from '@synkti/core/tasks/queue/files/task-folders';
 import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import { isProtectedValue } from '@synkti/core/text/credentials';
 import { UserError } from '@synkti/core/text/user-error';
 import { wallMs } from '@synkti/core/time';
 import { SECOND_MS } from '@synkti/core/units';
@@ -169,6 +171,13 @@ export const EXECUTOR_METHODS = {
       cancelCommand: suggest(`synkti tasks cancel ${task.id}`),
       logsCommand: suggest(`synkti tasks logs ${task.id}`),
     };
+  },
+
+  /** Returns the names of those of the caller's variables whose values no call may contain. */
+  async findCredentials(_: Context, { variables }: { readonly variables: Record<string, string> }): Promise<string[]> {
+    return Object.entries(variables).flatMap(([name, value]) =>
+      isProtectedValue(name, value) && !existsSync(value) ? name : [],
+    );
   },
 
   async submitWave(context: Context, { spool, indexes, paths }: Wave): Promise<void> {

@@ -14,6 +14,7 @@ import {
   findRefusals,
   goingWithout,
   type InheritedSettings,
+  likelyChanges,
   type RunPlan,
   refusalsText,
   textsAt,
@@ -23,6 +24,7 @@ import { type AcceptedSubmission, changesText, flagWords, type TaskFlags } from 
 import { traceRemedy, wrapText, writeNotes } from '../notes.ts';
 import type { CommandSession } from '../session.ts';
 import { isInSight, markShown, writeError } from '../terminal.ts';
+import { hasJustFailed, recordFailure } from './failed-commands.ts';
 import { inputWords } from './input.ts';
 
 /** What the user has typed, and what `--continue` has added. */
@@ -37,7 +39,8 @@ const nameOf = (variable: string): string => variable.replace(/=.*/s, '');
 
 export function commandWith({ flags, command, kept, input }: Typed, changes: TaskFlags): string {
   const added = variablesOf(changes);
-  const earlier = variablesOf(flags).filter((one) => !added.map(nameOf).includes(nameOf(one)));
+  const replaced = [...added, ...textsAt(changes, 'secret')].map(nameOf);
+  const earlier = variablesOf(flags).filter((one) => !replaced.includes(nameOf(one)));
   const secret = [...new Set([...textsAt(flags, 'secret'), ...textsAt(changes, 'secret')])];
   const changed: TaskFlags = { ...flags, ...changes, env: [...earlier, ...added], secret };
   // A value of --env can be a secret, which must not reach a build log.
@@ -96,20 +99,21 @@ export async function refuse(typed: Typed, plan: RunPlan, advice: readonly Advic
   const notes = advice.filter(
     ({ refusal, changes, versions }) => !refusal && !versions && changes && projects.includes(changes.project),
   );
-  const sending = refusals.every(({ changes }) => changes) ? joinChanges([...refusals, ...notes]) : undefined;
+  const likely = likelyChanges(refusals, plan);
+  const sending = likely && joinChanges([{ changes: likely }, ...notes]);
   writeNotes(notes);
   const same = sending?.env?.some((one) => !one.includes('=')) ? ', run this with the same variables' : '';
   const isInput = refusals.every(({ refusal }) => !refusal?.isNoInput);
+  const inputs = likely?.without === undefined ? 'all of it' : 'all but the old results';
   const lines = [
     refusalsText(refusals, plan, added),
     '',
     'Put the flags that you choose before the program, or their values into synkti.toml.',
-    ...(refusals.some(({ remedy }) => remedy?.startsWith('send-')) ? ['Do not send the results of earlier runs.'] : []),
+    ...(sending === undefined || refusals.every(({ refusal }) => refusal?.isLikelyOutput)
+      ? []
+      : [`To ${isInput ? `send ${inputs}` : 'fix all of it'}${same}:`, correctedCommand(typed, sending)]),
     isInput ? 'To go without all of it:' : 'To run as it is:',
     correctedCommand(typed, goingWithout(refusals, plan)),
-    ...(sending === undefined
-      ? []
-      : [`To ${isInput ? 'send' : 'fix'} all of it${same}:`, correctedCommand(typed, sending)]),
   ];
   throw new UserError(lines.join('\n'));
 }
@@ -130,8 +134,17 @@ export async function failureText(
   // The user's files can have changed or gone meanwhile, which must not hide the advice to continue.
   const found = lease ? await diagnose(plan, lease).catch(() => null) : null;
   if (found !== null) traceRemedy(found);
-  const changes = found?.changes;
-  const cause = found === null ? '' : `\n${wrapText(terminalText(typed, found))}`;
+  // An edit of a file makes it other work.
+  const files = plan.project.scan.files.map(({ path, bytes }) => [path, bytes]);
+  const workOf = (changes: Changes) => [plan.project.root, files, correctedCommand(typed, changes, { id: undefined })];
+  // Without the values of --env, which no corrected command shows, the text would not tell two commands apart.
+  if (lease && correctedCommand(typed, {}).includes('synkti run')) recordFailure(workOf({}));
+  const isCircle = found?.changes !== undefined && hasJustFailed(workOf(found.changes));
+  const changes = isCircle ? undefined : found?.changes;
+  const circle = isCircle
+    ? '\nThe options that would address this have failed before, so look at the error of that run too.'
+    : '';
+  const cause = found === null ? '' : `\n${wrapText(terminalText(typed, found) + circle)}`;
   // A continued task takes the program and all other flags from this one.
   const { cluster, profile, region, endpoint, local } = typed.flags;
   const short = { flags: { cluster, profile, region, endpoint, local }, command: [], kept: [], input: typed.input };

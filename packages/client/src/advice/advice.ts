@@ -34,6 +34,8 @@ interface Refusal {
   readonly sending?: Changes;
   /** True if the problem is something else than a missing input. */
   readonly isNoInput?: boolean;
+  /** True if the path is probably the result of an earlier run, so that going without it is suggested first. */
+  readonly isLikelyOutput?: boolean;
   /** True if a task on this machine does not have the problem. */
   readonly isOnlyInAws?: boolean;
 }

@@ -21,6 +21,7 @@ import { fromRequirements, refuseUndeclaredSelection, selectionFlags } from './d
 import { ownPackageName, SYNKTI_PACKAGES } from './dependencies/requirements.ts';
 import { foldersUpToRoot, type PackageRequest, ProjectFolder } from './dependencies/source.ts';
 import {
+  besideScriptAdvice,
   type ChosenSource,
   findSource,
   hasInlineMetadata,
@@ -168,6 +169,7 @@ export async function planPackages(project: Project, request: PackageRequest, gi
     redirectsUv: uvRun.usesTaskEnvironment,
     ...(source?.locked && { lock: { name: source.name, versions: source.locked } }),
     advice: [
+      ...(readsFiles ? await besideScriptAdvice(chosen, request) : []),
       ...compared,
       ...(usesIndexes || (readsFiles && !hasOtherSource) ? outerFilesAdvice(chosen, usesIndexes) : []),
       ...(source?.advice ?? []),

@@ -6,6 +6,8 @@ import { projectSubmission, type Submission } from '../tasks/submit/submission.t
 import { foldersToCreate, foldersWithUnsentFiles } from './created-folders.ts';
 import { adviseBeforeRun } from './diagnosis/diagnose.ts';
 import type { RunFacts } from './diagnosis/rule.ts';
+import { findLeftOut, type LeftOut } from './inputs/left-out.ts';
+import { programSources } from './inputs/program-files.ts';
 import { type PackagePlan, planPackages } from './packages.ts';
 import { readProgram, refuseIgnoredArguments } from './program.ts';
 import { buildRepository } from './repository.ts';
@@ -68,7 +70,15 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
     createdFolders: isImage ? [] : foldersToCreate(project, dataPlaces),
     provided: room?.variables ?? [],
   };
-  const parsed = parseTask(draft);
+  const sources = programSources(project, wanted);
+  let leftOut = findLeftOut(draft, sources);
+  let parsed = parseTask(draft, leftOut);
+  // Only packing tells which files do not fit.
+  const unfitting = parsed.folders[0]?.omissions.find(({ topic }) => topic === 'withoutRoom')?.paths;
+  if (unfitting !== undefined) {
+    leftOut = findLeftOut(draft, sources, unfitting);
+    parsed = parseTask(draft, leftOut);
+  }
   const requested = withNodeOptions(parsed.tasks[0] as TaskSpec, draft);
   const task = room === undefined ? requested : fitDefaultResources(requested, given, room);
   const run: RunFacts = {
@@ -78,14 +88,14 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
     data,
     env: process.env,
     activeFit: draft.packages.activeFit ?? 'none',
+    leftOut,
   };
   const emptied = foldersWithUnsentFiles(project, draft.createdFolders);
-  const unfitting = parsed.folders[0]?.omissions.find(({ topic }) => topic === 'withoutRoom')?.paths ?? [];
   const isLowered = task.cpus !== requested.cpus || task.memoryMiB !== requested.memoryMiB;
   return {
     ...run,
     submission: { ...parsed, tasks: [task] },
-    advice: adviseBeforeRun({ ...run, draft, localData: parsed.localData, unfitting }),
+    advice: adviseBeforeRun({ ...run, draft, localData: parsed.localData, sources }),
     choices: describeChoices(draft, { task, isLowered, emptied }),
     emptied,
     requiredPython: draft.packages.python,
@@ -103,10 +113,10 @@ async function findLayers({ queue }: RunRequest, inputs: Inputs, command: readon
 }
 
 /** Validates the task, and packs its files. @throws UserError */
-function parseTask(draft: Draft): Submission {
+function parseTask(draft: Draft, leftOut: readonly LeftOut[]): Submission {
   const { request, inputs, program } = draft;
   const word = program.script ?? program.command[0] ?? String(inputs.given.image);
-  const files = { rescan: inputs.project.rescan, added: addedFiles(draft) };
+  const files = { rescan: inputs.project.rescan, added: addedFiles(draft, leftOut) };
   const parsed = projectSubmission(taskLine(draft), word, files, request);
   // The node creates empty folders. The note on a virtual environment advises a setup, which only helps a task without one.
   const hasSetup = parsed.tasks[0]?.workdir?.setup !== undefined;

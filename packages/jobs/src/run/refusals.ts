@@ -3,12 +3,15 @@
 import { type Advice, type Changes, joinChanges, wrap } from '@synkti/client/terminal';
 import { UserError } from '@synkti/core/text/user-error';
 import { adviceText, formatChanges } from './correction.ts';
+import type { RunFacts } from './diagnosis/rule.ts';
+import { possibleRefusals } from './inputs/left-out.ts';
 import type { RunPlan } from './plan.ts';
 import { isWaived, openAdvice } from './waivers.ts';
 
 /** Returns the refusals among the open advice, and those that a wider project would get next. */
 export async function findRefusals(advice: readonly Advice[], plan: RunPlan, isHere: boolean): Promise<Advice[]> {
-  const refusals = advice.filter(({ refusal }) => refusal !== undefined);
+  const certain = advice.filter(({ refusal }) => refusal !== undefined);
+  const refusals = [...certain, ...(certain.length > 0 ? possibleRefusals(plan.leftOut) : [])];
   const project = joinChanges(refusals)?.project;
   const wider = project === undefined ? null : await plan.replan({ project }).catch(() => null);
   if (project === undefined || wider === null) return refusals;
@@ -31,23 +34,43 @@ export async function findRefusals(advice: readonly Advice[], plan: RunPlan, isH
 }
 
 /** The changes with which a run goes without all of these. */
-export const goingWithout = (refusals: readonly Advice[], { wanted }: RunPlan): Changes => ({
+export const goingWithout = (refusals: readonly Advice[], { wanted }: RunFacts): Changes => ({
   without: [...new Set([...wanted.without, ...refusals.flatMap(({ refusal }) => refusal?.without ?? [])])],
 });
 
-/** Lists the refusals, each with both ways on. @param format writes changes as flags or keywords */
-export function refusalsText(refusals: readonly Advice[], plan: RunPlan, format: (changes: Changes) => string): string {
+/** The changes that go without old results, and send all else. They are undefined if no option sends one of the inputs. */
+export function likelyChanges(refusals: readonly Advice[], plan: RunFacts): Changes | undefined {
+  const { true: outputs, false: inputs = [] } = Object.groupBy(
+    refusals,
+    ({ refusal }) => `${!!refusal?.isLikelyOutput}`,
+  );
+  if (!inputs.every(({ changes }) => changes)) return undefined;
+  return { ...joinChanges(inputs), ...(outputs && goingWithout(outputs, plan)) };
+}
+
+/** Lists the refusals, each with both ways on, the likely one first. @param format writes changes as flags or keywords */
+export function refusalsText(
+  refusals: readonly Advice[],
+  plan: RunFacts,
+  format: (changes: Changes) => string,
+  start = `The task could ${refusals.every(({ remedy }) => remedy === 'secret-for-env') ? 'reveal a credential' : 'give another result than a plain run'}, so nothing was uploaded.`,
+): string {
   const items = refusals.map((one) => {
     const sending = one.refusal?.sending ?? one.changes;
     const options = sending === undefined ? '' : format(sending);
-    const lines = adviceText({ ...one, changes: undefined }, true).split('\n');
+    const { isLikelyOutput, isNoInput } = one.refusal ?? {};
+    const text = isLikelyOutput ? `${one.text} It looks like the result of an earlier run.` : one.text;
+    const lines = adviceText({ ...one, text, changes: undefined }, true).split('\n');
+    const ways = [
+      ...(options === '' ? [] : [`    ${isNoInput ? 'To fix it: ' : 'To send it:'}     ${options}`]),
+      `    ${isNoInput ? 'To run anyway:' : 'To go without:'}  ${format(goingWithout([one], plan))}`,
+    ];
     return [
       ...lines.flatMap((line, at) => (line.startsWith('  ') ? `  ${line}` : wrap(line, 80, at === 0 ? '- ' : '  '))),
-      ...(options === '' ? [] : [`    ${one.refusal?.isNoInput ? 'To fix it: ' : 'To send it:'}     ${options}`]),
-      `    ${one.refusal?.isNoInput ? 'To run anyway:' : 'To go without:'}  ${format(goingWithout([one], plan))}`,
+      ...(isLikelyOutput ? ways.reverse() : ways),
     ].join('\n');
   });
-  return ['The task could give another result than a plain run, so nothing was uploaded.', ...items].join('\n\n');
+  return [start, ...items].join('\n\n');
 }
 
 /** Stops a submission of the Python API. @throws UserError */

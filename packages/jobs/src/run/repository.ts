@@ -118,7 +118,8 @@ export function buildRepository(project: Project, dataPaths: readonly string[]):
     HEAD: `${branch === '' ? commit : `ref: ${branch}`}\n`,
     // Git needs the folder `refs` even without a branch.
     [branch || 'refs/.keep']: `${commit}\n`,
-    'packed-refs': joinTerminated(tags),
+    // Dulwich, which DVC uses, cannot read an empty file.
+    ...(tags.length > 0 && { 'packed-refs': joinTerminated(tags) }),
     shallow: `${commit}\n`,
     config: gitConfig(git, format),
     'info/exclude': '.synkti-*\n',

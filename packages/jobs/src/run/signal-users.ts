@@ -4,6 +4,7 @@
  */
 import { posix } from 'node:path';
 import { RUNTIMES, type Runtime } from '@synkti/core/stop/known-programs';
+import jsTokens from 'js-tokens';
 import type { CodeFile, Project } from './project.ts';
 
 const LANGUAGES: Readonly<Record<Runtime, { readonly file: RegExp; readonly inline: RegExp }>> = {
@@ -12,8 +13,12 @@ const LANGUAGES: Readonly<Record<Runtime, { readonly file: RegExp; readonly inli
   php: { file: /\.php$/, inline: /\bphp[\d.]*\s+(\S+\s+)*?-r\b/ },
 };
 const SIGNAL = /USR1\b/;
-/** A comment that starts its line, or follows a space. One that names the signal is no handler. */
-const withoutComments = (text: string): string => text.replace(/(?<=^|\s)(\/\/.*|# .*|\/\*[\s\S]*?\*\/)/g, '');
+const STRING_OR_COMMENT = /("(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*')|(?<=^|\s)(?:\/\/.*|# .*|\/\*[\s\S]*?\*\/)/g;
+/** A comment that names the signal is no handler. */
+const withoutComments = (runtime: Runtime, text: string): string =>
+  runtime === 'node'
+    ? [...jsTokens(text)].map(({ type, value }) => (type.endsWith('Comment') ? '' : value)).join('')
+    : text.replace(STRING_OR_COMMENT, '$1');
 /** Many packages name the signal, although they install no handler that saves. */
 const PACKAGES = /(^|\/)(node_modules|vendor)\//;
 
@@ -31,7 +36,9 @@ export function runtimesToSkip(project: Project, command: readonly string[], has
     const isReadable = used.length > 0 || inline.test(line);
     return (
       (isReadable || !hasFolder) &&
-      ![line, ...used.map((one) => withoutComments(one.text))].some((text) => SIGNAL.test(text))
+      ![line, ...used.map(({ text }) => (SIGNAL.test(text) ? withoutComments(runtime, text) : ''))].some((text) =>
+        SIGNAL.test(text),
+      )
     );
   });
 }

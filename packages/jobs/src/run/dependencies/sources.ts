@@ -3,13 +3,16 @@
 import { existsSync } from 'node:fs';
 import { dirname, join, posix } from 'node:path';
 import type { Advice } from '@synkti/client/terminal';
+import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
 import { several } from '@synkti/core/text/format';
 import { shellWord } from '@synkti/core/text/split-command';
 import type { Project } from '../project.ts';
 import { outerFolders } from '../surroundings.ts';
 import { valueAt } from '../tables.ts';
+import { listedPackages } from './comparison.ts';
 import { fromConda, fromCondaList, isCondaList } from './conda.ts';
 import { readTextOrEmpty } from './environment.ts';
+import { entryFiles, modulesNotProvided, thirdPartyImports } from './imports.ts';
 import { fromPoetryLock, fromPylock } from './locks.ts';
 import {
   fromPackage,
@@ -27,6 +30,7 @@ import {
   ProjectFolder,
 } from './source.ts';
 import { fromUvLock, workspaceLock } from './uv-lock.ts';
+import { packageName } from './versions.ts';
 
 type SourceReader = (
   folder: ProjectFolder,
@@ -94,7 +98,8 @@ async function sourceIn(folder: ProjectFolder, selected: ExtrasAndGroups): Promi
 }
 
 /**
- * Reads the script's inline metadata, or else the nearest dependency file from the program's folder upwards.
+ * Reads the script's inline metadata, or else the nearest dependency file from the program's folder upwards, or else
+ * from the script's folder.
  * @param script the file that the command runs.
  * @throws UserError
  */
@@ -105,12 +110,35 @@ export async function findSource(
 ): Promise<ChosenSource> {
   const root = new ProjectFolder(project, '.');
   const inline = script?.endsWith('.py') ? fromScript(root, script) : null;
-  for (const folder of inline === null ? foldersUpToRoot(project) : []) {
+  for (const folder of inline === null
+    ? [...foldersUpToRoot(project), ...foldersUpToRoot(project, posix.dirname(script ?? '.'))]
+    : []) {
     const source = await sourceIn(folder, selected);
     if (source !== null) return { folder, source };
   }
   refuseUnknownSelection(inline?.name ?? 'this project', selected, { extra: [], group: [] });
   return { folder: root, source: inline };
+}
+
+/** Advises on the packages that a file beside the script lists, if the task gets those of another file. */
+export async function besideScriptAdvice(chosen: ChosenSource, request: PackageRequest): Promise<Advice[]> {
+  const { folder, source } = chosen;
+  const { project } = folder;
+  const path = posix.dirname(request.script ?? '.');
+  if (source === null || source.script !== undefined || isAtOrBelow(folder.path, path) || path === '.') return [];
+  const other = await sourceIn(new ProjectFolder(project, path), { extra: [], group: [] }).catch(() => null);
+  const listed = [...listedPackages(chosen), ...request.with];
+  const isOpen = (one: string): boolean =>
+    /^[\w.-]+$/.test(one) ? !listed.map(packageName).includes(packageName(one)) : !listed.includes(one);
+  const lacking = other?.direct.filter((one) => isOpen(one) && /^\w[^@/]*$/.test(one)) ?? [];
+  if (other === null || lacking.length === 0) return [];
+  const text = `${other.name} lists ${several(lacking)}, but the task gets its packages from ${source.name}.`;
+  const missing = modulesNotProvided(listed, thirdPartyImports(project, entryFiles(project, request)), null);
+  const isImported = modulesNotProvided(lacking, missing, null).length < missing.length;
+  const refusal = isImported ? { without: project.fromDirectory(other.name), isNoInput: true } : undefined;
+  if (other.steps.conda !== undefined)
+    return [{ text, fix: `To use that file, run the program from ${path}, with --project.`, refusal }];
+  return [{ text, refusal, remedy: 'add-listed-beside', changes: { with: [...request.with, ...lacking] } }];
 }
 
 export const hasInlineMetadata = (project: Project, script: string): boolean =>

@@ -7,12 +7,12 @@ import { excerptOf } from '@synkti/core/tasks/queue/reports/excerpt';
 import { factsOf } from '@synkti/core/tasks/queue/reports/tail-facts';
 import type { Lease } from '@synkti/core/tasks/queue/task';
 import { failureCause, splitNodeLines } from '../../tasks/reports/failure.ts';
+import { certainRefusals } from '../inputs/left-out.ts';
 import { layerAdvice } from '../results-from.ts';
 import { openAdvice } from '../waivers.ts';
 import { checkErasedLog, checkLateFlags, checkUnreadSweepValues, checkUnreplacedBraces } from './arguments.ts';
 import { checkUnmarkedSaves, checkUnsentCheckpoint } from './checkpoints.ts';
 import { checkLockedCpuBuild } from './cpu-build.ts';
-import { checkUnsentDotenv, loadedDotenvFiles } from './dotenv.ts';
 import {
   checkEmptySubmodules,
   checkLfsPointers,
@@ -20,10 +20,9 @@ import {
   explainEmptySubmodule,
   explainMissingRepository,
 } from './git.ts';
-import { checkMissedFiles } from './missed-files.ts';
+import { checkNativeVariables, explainMiss, explainUnsetVariable } from './missed.ts';
 import { checkShadowedPackages, explainMissingModule } from './modules.ts';
-import { explainMissingPath, explainReadOnlyData, explainUnsentInput } from './paths.ts';
-import { programFiles, programSources } from './program-files.ts';
+import { explainMissingPath, explainReadOnlyData } from './paths.ts';
 import { checkUnlistedLanguage, explainMissingProgram } from './programs.ts';
 import {
   couldUseActive,
@@ -34,14 +33,7 @@ import {
   takesPackages,
   USE_ACTIVE,
 } from './rule.ts';
-import { checkFilesAbove, checkIgnoredInputs, checkStoredPaths, checkUnsentCredentials } from './unsent.ts';
-import {
-  checkUnsentVariables,
-  explainMissingVariable,
-  isCredential,
-  missedVariables,
-  passedValue,
-} from './variables.ts';
+import { checkFilesAbove, checkStoredPaths } from './unsent.ts';
 
 /** Matches the errors of boto3, the AWS CLI, s3fs, and pyarrow about missing credentials or permissions. */
 const NO_AWS_ACCESS =
@@ -108,23 +100,6 @@ const explainFailedInstallation: FailureRule = (failure) => {
   };
 };
 
-/** The value of a variable can name a file, which the user must learn of in the same refusal. */
-const checkFiles: PreflightCheck = (planned) => {
-  const loaded = loadedDotenvFiles(planned);
-  const values = [
-    ...Object.entries(planned.task.environment),
-    ...Object.entries(planned.task.each ?? {}).flatMap(([name, all]) => all.map((one) => [name, one] as const)),
-    ...[...missedVariables(planned).keys()].map((name) => [name, passedValue(planned, name)] as const),
-    ...loaded.flatMap(({ variables }) => [...variables]),
-  ].filter(([name, value]) => !isCredential(name, value) && !/^(PYTHON|LD_\w+)?PATH$/.test(name));
-  const settings = values.map(([name, value]) => ({
-    path: `the variable ${name}`,
-    text: `${name}=${value}`,
-    hasQuotes: false,
-  }));
-  return [...checkUnsentDotenv(planned, loaded), ...checkMissedFiles(planned, settings)];
-};
-
 interface AdviceTopic {
   readonly before?: readonly PreflightCheck[];
   readonly after?: FailureRule;
@@ -135,7 +110,7 @@ interface AdviceTopic {
  * does, so the more certain ones come first.
  */
 const ADVICE_TOPICS: Readonly<Record<string, AdviceTopic>> = {
-  credentials: { before: [checkUnsentCredentials] },
+  inputs: { before: [({ leftOut }) => certainRefusals(leftOut), checkNativeVariables] },
   checkpoints: { before: [checkUnsentCheckpoint, checkUnmarkedSaves, ({ draft }) => layerAdvice(draft.results)] },
   arguments: { before: [checkLateFlags, checkUnreplacedBraces, checkUnreadSweepValues, checkErasedLog] },
   unfetchedFiles: { before: [checkEmptySubmodules, checkLfsPointers], after: explainEmptySubmodule },
@@ -145,27 +120,19 @@ const ADVICE_TOPICS: Readonly<Record<string, AdviceTopic>> = {
   },
   programs: { before: [checkUnlistedLanguage], after: explainMissingProgram },
   awsAccess: { after: explainMissingAwsAccess },
-  paths: { before: [checkFiles, checkFilesAbove, checkStoredPaths], after: explainMissingPath },
-  variables: { before: [checkUnsentVariables], after: explainMissingVariable },
+  paths: { before: [checkFilesAbove, checkStoredPaths], after: explainMissingPath },
   repository: {
     before: [checkUnsentRepository, ({ draft }) => draft.repository?.advice ?? null],
     after: explainMissingRepository,
   },
   versions: { after: explainVersionMismatch },
-  ignoredInputs: { before: [checkIgnoredInputs], after: explainUnsentInput },
 };
 
 /** Runs all checks on a planned run, and returns their advice. */
-export function adviseBeforeRun(run: Omit<PlannedRun, 'command' | 'files' | 'code' | 'sources'>): Advice[] {
-  const { command } = run.draft.program;
-  const files = programFiles(run.project, command);
-  const planned = {
-    ...run,
-    command,
-    files,
-    code: run.project.code(files),
-    sources: programSources(run.project, run.wanted),
-  };
+export function adviseBeforeRun(run: Omit<PlannedRun, 'command' | 'files' | 'code'>): Advice[] {
+  const paths = new Set(run.sources.map(({ path }) => path));
+  const files = run.project.scan.files.filter(({ path }) => paths.has(path));
+  const planned = { ...run, command: run.draft.program.command, files, code: run.project.code(files) };
   return Object.values(ADVICE_TOPICS).flatMap(({ before = [] }) => before.flatMap((check) => check(planned) ?? []));
 }
 
@@ -180,6 +147,8 @@ interface ReplannableRun extends RunFacts {
  */
 export async function diagnose(run: ReplannableRun, lease: Lease): Promise<Advice | null> {
   const log = stripVTControlCharacters(excerptOf(lease));
+  const missed = explainMiss({ ...run, tail: log, findings: {} });
+  if (missed !== null) return missed;
   if (failureCause(lease) === 'out of memory') {
     return {
       text: 'The task has run out of memory.',
@@ -193,11 +162,17 @@ export async function diagnose(run: ReplannableRun, lease: Lease): Promise<Advic
   // The advice before a run would add the data that this correction removes.
   const dataAdvice = await explainReadOnlyData(failure);
   if (dataAdvice !== null) return dataAdvice;
+  const variables = explainUnsetVariable(failure);
   const rules = Object.values(ADVICE_TOPICS).flatMap(({ after }) => after ?? []);
   for (const rule of splitNodeLines(lease).isOfSetup ? [explainFailedInstallation] : rules) {
     const correction = await rule(failure);
-    if (correction !== null) return withEarlyAdvice(run, correction).catch(() => correction);
+    if (correction === null) continue;
+    // A variable can select the packages that a library needs, so it comes before any installation.
+    const { data, project, git } = correction.changes ?? {};
+    const first = ((data ?? project ?? git) ? null : variables) ?? correction;
+    return withEarlyAdvice(run, first).catch(() => first);
   }
+  if (variables !== null) return variables;
   // Advice that the last lines do not repeat is about a failure, and the log may have pushed it out of sight.
   const earlyAdvice = run.advice.filter(
     ({ changes, isRepeated, refusal, versions }) => changes && !changes.project && !isRepeated && !refusal && !versions,

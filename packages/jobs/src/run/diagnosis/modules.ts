@@ -33,6 +33,10 @@ export const explainMissingModule: FailureRule = async (failure) => {
   );
   if (name === undefined) return null;
   const [top = name] = name.split('.');
+  // If another error has ended the program, and that is not about the module, the program has handled its absence.
+  const last = lastMatch(tail, /^([\w.]*(?:Error|Exception)\b.*)/gm) ?? top;
+  if (!last.includes(top) && !/^(Import|ModuleNotFound)Error/.test(last) && !tail.includes('the direct cause'))
+    return null;
   if (top === 'synkti') return { text: SYNKTI_MODULE_TEXT };
   const own = explainOwnModule(failure, name);
   if (own !== null) return own;

@@ -7,13 +7,11 @@ import { ancestorsOf } from '@synkti/core/tasks/continuation/edits';
 import { isLocalPath } from '@synkti/core/tasks/queue/data/data-urls';
 import { BOUNDS } from '@synkti/core/tasks/queue/fields';
 import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
-import { commandOf } from '@synkti/core/tasks/queue/files/run-layout';
 import { checkpointPathOf } from '@synkti/core/tasks/queue/files/task-folders';
 import { hasPrivateName } from '@synkti/core/text/credentials';
 import { selectData } from '../../tasks/data/data-files.ts';
 import { pathIn } from '../../tasks/data/local-data.ts';
-import { missingInputFinder } from '../../tasks/upload/ignored-inputs.ts';
-import { groupFinder, LIKELY_INPUT } from '../../tasks/upload/input-advice.ts';
+import { groupFinder } from '../../tasks/upload/input-advice.ts';
 import { isSent, shownPath } from '../../tasks/upload/scan.ts';
 import { Project } from '../project.ts';
 import { outerFolderContaining } from '../surroundings.ts';
@@ -63,22 +61,14 @@ function isSafeToSend(source: string): boolean {
   }
 }
 
-/** Returns the ignored folders and files that the code names, and that look like its data. */
-function likelyInputs(run: RunFacts): string[] {
-  const { project, task } = run;
-  const named = missingInputFinder(project.scan)(
-    [commandOf(task).join(' ')],
-    [checkpointPathOf(task) ?? []].flat(),
-    localDataPaths(run),
-  );
-  return named.map(groupFinder(project.scan)).filter((path) => LIKELY_INPUT.test(path));
-}
-
 /**
  * Returns the run's `data` with these paths added, in place of the entries that lie inside them. It skips a path that
  * may hold a secret, and returns null if none is left to add.
  */
-export function dataWithPaths({ project: { root }, data }: RunFacts, paths: readonly string[]): string[] | null {
+export function dataWithPaths(
+  { project: { root }, data }: Pick<RunFacts, 'project' | 'data'>,
+  paths: readonly string[],
+): string[] | null {
   const sources = [...new Set(paths.map((path) => resolve(root, path)))];
   const added = sources.filter(
     (one) => !sources.some((top) => top !== one && isAtOrBelow(one, top)) && isSafeToSend(one),
@@ -130,29 +120,6 @@ export const explainMissingPath: FailureRule = (failure) => {
     if (correction !== null) return correction;
   }
   return null;
-};
-
-/**
- * Matches errors that suggest a missing input. Without its input, a program can also fail over an empty list, or in a
- * download, with an error that names no path.
- */
-const LACKS_INPUT =
-  /empty|no (objects|files|data|images)|out of range|at least one|\b0 (sample|file|image)|num_samples=0|download|https?:|(Connection|URL|HTTP)Error/i;
-
-/** Proposes the ignored files that look like the program's data, if the error suggests that an input is missing. */
-export const explainUnsentInput: FailureRule = (failure) => {
-  const { tail } = failure;
-  const inputs = likelyInputs(failure).filter(
-    (path) => LACKS_INPUT.test(tail) || MISSING_FILE.test(tail) || tail.includes(` ${path}`),
-  );
-  const data = dataWithPaths(failure, inputs);
-  return (
-    data && {
-      text: `The program may need ${inputs[0]}, which was not sent, because Git ignores it.`,
-      remedy: 'send-likely-input',
-      changes: { data },
-    }
-  );
 };
 
 /** Explains a failure to write a file that was sent as data, and proposes data that leaves this file out. */

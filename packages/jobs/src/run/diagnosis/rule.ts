@@ -9,10 +9,11 @@ import type { ListedData } from '../../tasks/data/local-data.ts';
 import type { RunOptions } from '../../tasks/submit/run-options.ts';
 import type { ScanEntry } from '../../tasks/upload/scan.ts';
 import type { ActiveFit } from '../dependencies/comparison.ts';
+import type { Source } from '../inputs/code-text.ts';
+import type { LeftOut } from '../inputs/left-out.ts';
 import type { PackageRequest } from '../packages.ts';
 import type { CodeFile, Project } from '../project.ts';
 import type { Draft } from '../stages/draft.ts';
-import type { Source } from './code-text.ts';
 
 export interface RunFacts {
   readonly project: Project;
@@ -24,6 +25,7 @@ export interface RunFacts {
   /** The variables of the user's shell. */
   readonly env: NodeJS.ProcessEnv;
   readonly activeFit: ActiveFit;
+  readonly leftOut: readonly LeftOut[];
 }
 
 export interface PlannedRun extends RunFacts {
@@ -36,8 +38,6 @@ export interface PlannedRun extends RunFacts {
   /** The command, and the files that it runs or reads for certain. Only these can stop a run. */
   readonly sources: readonly Source[];
   readonly localData: readonly ListedData[];
-  /** The files that are left out because the project would be too large with them. */
-  readonly unfitting: readonly string[];
 }
 
 /** Looks for one kind of problem before a run. It never changes the run, but its advice can be a refusal. */

@@ -1,8 +1,10 @@
 /** The stage of a plan that writes the files which `run` adds to the user's: see core/tasks/queue/files/run-layout.ts. */
 import type { ZipEntry } from '@synkti/aws/zip';
 import { CHOICES, OWN_FOLDER, STDIN } from '@synkti/core/tasks/queue/files/run-layout';
+import { CALL_OUTCOMES } from '@synkti/core/tasks/queue/files/task-folders';
 import { embeddedFile } from '@synkti/embedded';
 import { digestOf } from '../../tasks/data/local-data.ts';
+import type { LeftOut } from '../inputs/left-out.ts';
 import { projectScript } from '../project-script.ts';
 import { tableAt } from '../tables.ts';
 import type { Draft, FileContents } from './draft.ts';
@@ -11,7 +13,7 @@ import type { Draft, FileContents } from './draft.ts';
  * Returns the entries that `run` adds to the archive: its scripts, the files of the setup, its Python modules, and
  * `.git`.
  */
-export function addedFiles(draft: Draft): ZipEntry[] {
+export function addedFiles(draft: Draft, leftOut: readonly LeftOut[]): ZipEntry[] {
   const { request, inputs, program, packages, repository, createdFolders } = draft;
   const swept = Object.keys(tableAt(inputs.given, 'each'));
   const given = [
@@ -19,6 +21,8 @@ export function addedFiles(draft: Draft): ZipEntry[] {
     ...draft.provided,
   ];
   const start = { command: program.command, createdFolders, swept, given, git: inputs.options.git };
+  // An Executor fails a single call, and not the task.
+  const mode = inputs.given.output === CALL_OUTCOMES ? ['calls:'] : [];
   const files: FileContents = {
     ...inFolder(OWN_FOLDER, {
       ...packages.files,
@@ -26,6 +30,7 @@ export function addedFiles(draft: Draft): ZipEntry[] {
       ...inFolder('lib', { ...libraryFiles(), ...program.files, ...request.files }),
       'lib/sitecustomize.py': embeddedFile('run-sitecustomize.py'),
       'lib/_synkti_inputs.py': embeddedFile('run-inputs.py'),
+      ...(!inputs.isImage && { 'left-out': [...mode, ...leftOut.flatMap(({ names }) => names)].join('\0') }),
       'start.sh': embeddedFile('run-start.sh'),
       'project.sh': projectScript(inputs.project, packages, start),
     }),

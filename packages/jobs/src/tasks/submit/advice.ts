@@ -7,6 +7,7 @@ import { mayNotFit } from '@synkti/core/tasks/node-types';
 import { countCombinations } from '@synkti/core/tasks/queue/arrays/each';
 import { commandOf } from '@synkti/core/tasks/queue/files/run-layout';
 import type { TaskSpec } from '@synkti/core/tasks/queue/task';
+import { isProtectedValue } from '@synkti/core/text/credentials';
 import { countText, several } from '@synkti/core/text/format';
 import { localCheckpointNotes } from '../continue/local-checkpoint.ts';
 import { passedOverNotes, successorNotes } from '../continue/newer-notes.ts';
@@ -41,6 +42,7 @@ export function adviseOnFiles({ tasks, arrays, notes = new Set(), folders = [], 
   return [
     ...distinct.slice(0, MAX_NOTES),
     ...(more > 0 ? [{ text: `... and ${countText(more, 'more note')}`, hasLabel: true }] : []),
+    ...credentialAdvice(tasks),
     ...localData.flatMap(localDataNotes),
     ...folders.flatMap(({ omissions }) => omissions),
   ];
@@ -86,6 +88,21 @@ function carriedNotes({ id, outdated }: Comparison): Advice | [] {
     remedy: 'repeat-carried-tasks',
     commands: [['synkti', 'tasks', 'retry', '--from-start', id]],
   };
+}
+
+/** Refuses a credential among the variables of a task, which the bucket stores as they are. */
+function credentialAdvice(tasks: readonly TaskSpec[]): Advice[] {
+  const names = tasks.flatMap(({ environment, each = {} }) =>
+    Object.keys(environment).filter((name) => !(name in each) && isProtectedValue(name, environment[name] ?? '')),
+  );
+  return [...new Set(names)].map((name) => ({
+    text: `the variable ${name} looks like a credential, and everyone who can read the task would see its value.`,
+    fix: 'Remove it from the variables, and pass it as a secret after you have stored it:',
+    refusal: { without: `secret:${name}`, isNoInput: true },
+    remedy: 'secret-for-env',
+    commands: [['synkti', 'secrets', 'set', name]],
+    changes: { secret: [name] },
+  }));
 }
 
 const wordsOf = ({ work }: TaskSpec): readonly string[] => (work.kind === 'process' ? commandOf({ work }) : work.args);

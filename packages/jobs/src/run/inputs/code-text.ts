@@ -10,6 +10,8 @@ const STRING = /"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'|`[^`\n]*`/.source;
 const HASH_TOKEN = new RegExp(`("""|''')[^]*?\\1|${STRING}|(?<![^\\s])#.*`, 'g');
 const SLASH_TOKEN = new RegExp(`${STRING}|//.*|/\\*[^]*?\\*/`, 'g');
 
+export const CONFIGURATION = /\.(ya?ml|json|toml|ini|cfg|conf|gin)$/;
+
 export interface Source extends CodeFile {
   /** False for the command, shell scripts, and most configurations. */
   readonly hasQuotes: boolean;

@@ -1,19 +1,17 @@
 /** Guesses which files of a project a command uses, so that advice is not about the project's other programs. */
+import { existsSync } from 'node:fs';
 import { posix } from 'node:path';
-import { nameFinder } from '../../tasks/upload/mentions.ts';
 import type { ScanEntry } from '../../tasks/upload/scan.ts';
 import { entryFiles } from '../dependencies/imports.ts';
 import type { PackageRequest } from '../packages.ts';
 import type { Project } from '../project.ts';
-import { type Source, sourceOf, stringsIn } from './code-text.ts';
+import type { Draft } from '../stages/draft.ts';
+import { CONFIGURATION, type Source, sourceOf, stringsIn } from './code-text.ts';
 
 const SOURCE = /\.(py|ipynb|sh|r|jl|pl|rb|[cm]?[jt]s)$/i;
 const INTERPRETER = /(^|\/)((ba|da|z)?sh|python[\d.]*|node|perl|ruby|Rscript|julia)$/;
 
-/**
- * A program with more files than this counts as the whole project, because each followed file takes a pass over all
- * others.
- */
+/** Each followed file takes a pass over all others. */
 const MAX_FOLLOWED = 300;
 
 /** Returns the word by which other files refer to a file: its name, and for a module, its name in an import. */
@@ -21,50 +19,6 @@ function referenceName(path: string): string {
   const { dir, name, base } = posix.parse(path);
   if (/^(__init__|__main__|index)$/.test(name)) return posix.basename(dir);
   return /\.(sh|ipynb)$/.test(base) ? base : name;
-}
-
-/**
- * Returns the files that a command reaches by following names, from its own words through the files that it has
- * reached. It errs on the side of too many, because a missed file could mean a missed warning. It returns all sent
- * files if the command names no script, or if there are too many to follow.
- */
-export function programFiles(project: Project, command: readonly string[]): readonly ScanEntry[] {
-  const { files, folders } = project.scan;
-  const words = command.flatMap((word) => word.split(/[\s;&|'"]+/));
-  const paths = words
-    .flatMap((word) => [word, `${word.replaceAll('.', '/')}.py`])
-    .map((word) => project.fromRoot(word));
-  const scripts = paths.filter((path) => SOURCE.test(path) && project.has(path));
-  // A command such as `make` or `pytest` does not tell which files run.
-  if (scripts.length === 0) return files;
-  const searched = new Set(['.', 'src', project.directory, ...scripts.map(posix.dirname)]);
-  const waiting = new Set(
-    files.map((file) => ({ file, name: referenceName(file.path), parent: posix.dirname(file.path) })),
-  );
-  const keys = [...[...waiting].map(({ name }) => name), ...folders.map((path) => posix.basename(path))];
-  const find = nameFinder(new Set(keys.filter(Boolean)), '(?<!\\w)', /\w/);
-  const sources = [{ folder: project.directory, text: `${command.join(' ')} conftest` }];
-  const reached: ScanEntry[] = [];
-  for (const { folder, text } of sources) {
-    const names = find(text);
-    for (const one of waiting) {
-      const { file, name, parent } = one;
-      const [isNamed, isBeside] = [names.has(name), searched.has(parent)];
-      const isInNamedFolder = names.has(parent.slice(parent.lastIndexOf('/') + 1));
-      // Libraries find a configuration beside the script, or in a folder that the script names.
-      const isReached = SOURCE.test(file.path)
-        ? isNamed && (isBeside || isInNamedFolder || parent === folder)
-        : isNamed || isBeside || isInNamedFolder;
-      if (!isReached) continue;
-      waiting.delete(one);
-      reached.push(file);
-      // A Makefile beside the script names the project's other programs.
-      if (isNamed || isInNamedFolder || /\.(ya?ml|json|gin)$/.test(file.path))
-        sources.push(...project.code([file]).map((code) => ({ folder: parent, text: code.text })));
-    }
-    if (sources.length > MAX_FOLLOWED) return files;
-  }
-  return reached;
 }
 
 /** The files that these programs run, although the command names none. */
@@ -82,7 +36,6 @@ const RUNNERS: readonly (readonly [program: RegExp, files: RegExp])[] = [
   [/^kedro$/, /^(src|conf)\/.*\.(py|ya?ml)$/],
   [/^(cargo|go|nextflow)$/, /\.(rs|go|nf)$/],
 ];
-const CONFIGURATION = /\.(ya?ml|json|toml|ini|cfg|conf|gin)$/;
 /** A larger file is data. */
 const MAX_CONFIGURATION_BYTES = 100_000;
 /** `train.csv` does not refer to the module `train`. */
@@ -104,10 +57,7 @@ function referencesIn({ path, text, hasQuotes }: Source): readonly [modules: str
 const namesIn = (text: string): Set<string> =>
   new Set(text.match(/[\w.-]+/g)?.flatMap((one) => [one, ...one.split('.')]));
 
-/**
- * Returns the command, and the code and the configurations that it reaches by imports and by names in strings. Unlike
- * `programFiles`, it errs on the side of too few, because what these files read can stop a run.
- */
+/** Returns the command, and the code and the configurations that it reaches by imports and by names in strings. */
 export function programSources(project: Project, wanted: PackageRequest): Source[] {
   const { command = [] } = wanted;
   const words = command.flatMap((word) => word.split(/[\s;&|'"=]+/));
@@ -160,4 +110,19 @@ export function programSources(project: Project, wanted: PackageRequest): Source
     }
   }
   return sources;
+}
+
+/** Returns the file that needs an entry which is not sent: as a module that it imports, or as the command needs a Makefile. */
+export function fileThatNeeds(
+  { program, inputs }: Draft,
+  sources: readonly Source[],
+  entry: ScanEntry,
+): string | undefined {
+  const { dir, name, ext } = posix.parse(entry.path);
+  const isRun = RUNNERS.some(([one, files]) => one.test(program.command[0] ?? '') && files.test(entry.path));
+  if (isRun && (dir || '.') === inputs.project.directory && !program.command.includes('-f')) return '';
+  if (!/^\w+$/.test(name) || (ext !== '.py' && (entry.kind === 'file' || !existsSync(`${entry.source}/__init__.py`))))
+    return undefined;
+  const imports = new RegExp(`^[ \\t]*(from|import) .*\\b${name}\\b`, 'm');
+  return sources.find(({ text }) => imports.test(text))?.path;
 }

@@ -1,0 +1,265 @@
+/**
+ * Lists the variables and paths that a task does not get. One that the program reads for certain, or where the task cannot
+ * observe it, stops the run before the upload. node-scripts/run/inputs.py gets all names, and stops the task at a miss.
+ */
+import { statSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { join, posix, relative } from 'node:path';
+import { type Advice, firstEntries } from '@synkti/client/terminal';
+import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
+import { hasPrivateName } from '@synkti/core/text/credentials';
+import { MIB } from '@synkti/core/units';
+import { LIKELY_INPUT } from '../../tasks/upload/input-advice.ts';
+import { readTextOrEmpty } from '../dependencies/environment.ts';
+import type { Draft } from '../stages/draft.ts';
+import { outerFolders, outerRoot } from '../surroundings.ts';
+import { tableAt } from '../tables.ts';
+import { isWaived } from '../waivers.ts';
+import { type Source, sourceOf } from './code-text.ts';
+import { DOTENV_FILE, dotenvRefusal, loadedDotenvFiles, variablesIn } from './dotenv.ts';
+import { type Mention, mentionsIn } from './mentions.ts';
+import * as files from './missed-files.ts';
+import { fileThatNeeds } from './program-files.ts';
+import { isCredential, passedValue, readerFinder, undecidedVariables, variableRefusal } from './variables.ts';
+
+export interface LeftOut {
+  /** The names for the task, each as `kind:name`. A path starts at the project's root, or with `~/` or `/`. */
+  readonly names: readonly string[];
+  /** The value of `--without` that answers it. */
+  readonly without: string;
+  /** The file that reads it for certain, and else one that names it. The command is an empty text. */
+  readonly reader?: string | undefined;
+  readonly namedIn?: string | undefined;
+  /** True if it is probably the result of an earlier run. */
+  readonly isOutput?: boolean;
+  /** @param start the subject and the verb of its sentence */
+  readonly refusal: (start: string) => Advice | undefined;
+}
+
+/** A file of these kinds can name further inputs. */
+const SETTINGS = /\.(py|sh|ya?ml|json|toml|ini|cfg|env)$/;
+/** These open a file in native code, and do not always fail without it. */
+const NATIVE_READER =
+  /\b(cv2?\.(imread|VideoCapture)|gfile\.|list_files\(|(duckdb|lmdb)\.|h5py\.File|(gdal|ogr)\.Open)/;
+const OUTPUT_NAME = /(^|[^a-z])(out(put)?|result|log|run|save|checkpoint|ckpt|cache|tmp|plot|fig)|\.(png|pdf|svg)$/i;
+/** The task learns this many names inside the paths that are left out. Beyond them, each name in such a folder counts. */
+const MAX_INNER_NAMES = 5_000;
+
+/** Judges a path by the texts that name it. */
+function judge(
+  path: string,
+  all: readonly Mention[],
+  hasNativeReader: boolean,
+): Pick<LeftOut, 'reader' | 'namedIn' | 'isOutput'> {
+  const [read, other, write] = (['read', 'other', 'write'] as const).map((use) =>
+    all.filter((one) => one.use === use),
+  ) as [Mention[], Mention[], Mention[]];
+  const isLikely = LIKELY_INPUT.test(posix.basename(path)) || (!path.startsWith('/') && LIKELY_INPUT.test(path));
+  const isOutput = !isLikely && (write.length > 0 || OUTPUT_NAME.test(path));
+  // If other code names it too, the program may write it first.
+  const certain = read.find(
+    ({ isObserved, text }) => !isObserved || (other.length + write.length === 0 && !/^\*+\//.test(text)),
+  );
+  const unseen = [...read, ...other].find(({ isObserved, text }) =>
+    isObserved ? hasNativeReader && (isLikely || (!isOutput && /[./]/.test(text))) : isLikely || write.length === 0,
+  );
+  return { reader: (certain ?? unseen)?.file, namedIn: (read[0] ?? other[0])?.file, isOutput };
+}
+
+/** Returns the names of a path and of its contents. @param room how many inner names may still be listed */
+function namesAt(name: string, source: string, room: { left: number }, prefix = '', isFolder = true): string[] {
+  const inner = isFolder ? firstEntries(source, Math.min(room.left, MAX_INNER_NAMES / 10) + 1) : [];
+  const isWhole = inner.length <= Math.min(room.left, MAX_INNER_NAMES / 10);
+  inner.sort((a, b) => (a.name < b.name ? -1 : 1));
+  const listed = isWhole ? inner : inner.slice(0, 1);
+  room.left = Math.max(0, room.left - listed.length);
+  const below = listed.flatMap((one) =>
+    namesAt(`${name}/${one.name}`, join(source, one.name), room, prefix, !one.name.includes('.') || one.isFolder),
+  );
+  return [`${prefix}${isWhole ? 'path' : 'unlisted'}:${name}`, ...below];
+}
+
+/** Returns the code and the settings that are not among the sent files, but can name inputs. */
+function furtherSources(
+  draft: Draft,
+  paths: readonly string[],
+  values: readonly (readonly [string, unknown])[],
+): Source[] {
+  const { project } = draft.inputs;
+  const isSmall = (path: string): boolean =>
+    (statSync(join(project.root, path), { throwIfNoEntry: false })?.size ?? MIB) < MIB;
+  const texts = paths.filter((path) => SETTINGS.test(path) && !hasPrivateName(path) && isSmall(path));
+  const plain = values.filter(
+    ([name, value]) => !isCredential(name, String(value)) && !/^(PYTHON|LD_\w+)?PATH$/.test(name),
+  );
+  return [
+    ...texts.map((path) => sourceOf(project, { path, text: readTextOrEmpty(project.root, path) })),
+    ...plain.map(([name, value]) => ({ path: `the variable ${name}`, text: `${name}=${value}`, hasQuotes: false })),
+  ];
+}
+
+/** Returns the paths outside the project that the program names, and the other entries of a repository around it. */
+function findOutside(
+  draft: Draft,
+  own: readonly Mention[],
+  hasNativeReader: boolean,
+  room: { left: number },
+): LeftOut[] {
+  const { project } = draft.inputs;
+  const current = join(project.root, project.directory);
+  const outsideAt = (place: string, written: string, prefix: string, left = room): LeftOut => {
+    const name = written.startsWith('/')
+      ? place
+      : written.startsWith('~')
+        ? `~/${relative(homedir(), place)}`
+        : relative(project.root, place);
+    const without = /^[~/]/.test(name) ? name : relative(current, place);
+    return {
+      names: namesAt(name, place, left, prefix),
+      without,
+      refusal: (start) => files.refusalOutside(draft, without, place, start),
+    };
+  };
+  const places = Map.groupBy(
+    own.filter(({ use }) => use !== 'key'),
+    (one) => files.placeOutside(draft, one),
+  );
+  const outside = [...places].flatMap(([place, all]) =>
+    place === undefined ? [] : { ...outsideAt(place, all[0]?.text ?? '', ''), ...judge(place, all, hasNativeReader) },
+  );
+  // Code can also reach the rest of its repository without a literal, as in `Path(__file__).parents[1]`.
+  const above = (outerRoot(project) === undefined ? [] : outerFolders(project)).flatMap((folder) =>
+    firstEntries(folder, MAX_INNER_NAMES / 10).flatMap(({ name }) => {
+      const place = join(folder, name);
+      return name.startsWith('.') || isAtOrBelow(project.root, place) || places.has(place)
+        ? []
+        : outsideAt(place, '..', 'own ', { left: 0 });
+    }),
+  );
+  return [...outside, ...above];
+}
+
+/** @param unfitting the files that the archive has no room for */
+export function findLeftOut(draft: Draft, sources: readonly Source[], unfitting: readonly string[] = []): LeftOut[] {
+  const { project, given, dataPlaces, options } = draft.inputs;
+  const loaded = loadedDotenvFiles(draft, sources);
+  const sentValues = [
+    ...Object.entries({ ...tableAt(given, 'env'), ...tableAt(given, 'each') }),
+    ...dataPlaces.filter((path) => DOTENV_FILE.test(path)).flatMap((path) => [...variablesIn(draft, path)]),
+  ];
+  const known = [...sources, ...furtherSources(draft, dataPlaces, sentValues)];
+  const own = mentionsIn(draft, known);
+  const readerOf = readerFinder(draft, known, own);
+  const namers = new Map(own.map(({ text, file }) => [text.toUpperCase(), file]));
+  const variables = undecidedVariables(draft).map((name): LeftOut => {
+    const kind = own.some(({ text }) => text === name) ? 'named' : 'variable';
+    return {
+      names: [`${kind}:${name}`],
+      without: name,
+      reader: readerOf(name),
+      namedIn: namers.get(name),
+      refusal: (start) => variableRefusal(draft, name, start),
+    };
+  });
+
+  const entries = files.undecidedEntries(draft, unfitting);
+  // What a missed variable or configuration names would otherwise need a second message.
+  const values = variables.flatMap(({ without, reader, namedIn }) =>
+    (reader ?? namedIn) === undefined ? [] : [[without, passedValue(draft, without)] as const],
+  );
+  const texts = new Set(own.map(({ text }) => posix.basename(text)));
+  const missed = entries.flatMap(({ path }) => (texts.has(posix.basename(path)) ? path : []));
+  const later = furtherSources(draft, missed, [
+    ...values,
+    ...loaded.flatMap(({ path }) => [...variablesIn(draft, path)]),
+  ]);
+  const laterFiles = new Set(later.map(({ path }) => path));
+  const mentions =
+    later.length === 0
+      ? own
+      : [...own, ...mentionsIn(draft, [...known, ...later]).filter(({ file }) => laterFiles.has(file))];
+  const mentionsOf = files.mentionFinder(draft, mentions);
+  const hasNativeReader = sources.some(({ text }) => NATIVE_READER.test(text));
+  const room = { left: MAX_INNER_NAMES };
+  const isOpen = (path: string): boolean => !isWaived(options.without, project.fromDirectory(path));
+
+  const dotenvs = new Map([
+    ...entries.filter(({ path }) => DOTENV_FILE.test(path)).map(({ path }) => [path, undefined] as const),
+    ...loaded.map(({ path, reader }) => [path, reader] as const),
+  ]);
+  const settings = [...dotenvs].flatMap(([path, reader]): LeftOut | [] => {
+    const refusal = (start: string) => dotenvRefusal(draft, path, start.replace(/uses$/, 'loads'), reader);
+    return refusal('')
+      ? { names: [`path:${path}`], without: project.fromDirectory(path), reader: reader?.path, refusal }
+      : [];
+  });
+
+  const groups = files.groupEntries(
+    draft,
+    entries.filter(({ path }) => !DOTENV_FILE.test(path) && isOpen(path)),
+  );
+  const inside = [...groups].map(([path, all]): LeftOut => {
+    const isHidden = /(^|\/)\.[^/]+\/?$/.test(path) && !hasPrivateName(path);
+    const verdict = judge(
+      path,
+      [...new Set(all.slice(0, 200).flatMap(mentionsOf))].filter((one) => one.isObserved || !isHidden),
+      hasNativeReader,
+    );
+    const [needed] = all.flatMap((entry) => fileThatNeeds(draft, sources, entry) ?? []);
+    return {
+      ...verdict,
+      reader: needed ?? verdict.reader,
+      names: all.flatMap((one) =>
+        namesAt(
+          one.path,
+          one.source,
+          isHidden ? { left: 0 } : room,
+          /(^|\/)\.[^/]+$/.test(one.path) && !hasPrivateName(one.path) ? 'own ' : '',
+          one.kind !== 'file',
+        ),
+      ),
+      without: project.fromDirectory(path),
+      refusal: (start) => all[0] && files.refusalInside(draft, path, all[0], start),
+    };
+  });
+
+  const outside = findOutside(draft, own, hasNativeReader, room);
+  return [...settings, ...inside, ...outside, ...variables].filter(
+    ({ without }) => !isWaived(options.without, without),
+  );
+}
+
+function refusalOf(one: LeftOut, file: string, verb: string, isOutput = one.isOutput): Advice[] {
+  const advice = one.refusal(`${file || 'the command'} ${verb}`);
+  return advice?.refusal
+    ? [{ ...advice, refusal: { ...advice.refusal, ...(isOutput && { isLikelyOutput: true }) } }]
+    : [];
+}
+
+export const certainRefusals = (all: readonly LeftOut[]): Advice[] =>
+  all.flatMap((one) => (one.reader === undefined ? [] : refusalOf(one, one.reader, 'uses')));
+
+/** Returns what the program only names. That stops no run, but joins a message that does, so that one answer is enough. */
+export const possibleRefusals = (all: readonly LeftOut[]): Advice[] =>
+  all
+    .flatMap((one) =>
+      one.reader !== undefined || one.namedIn === undefined ? [] : refusalOf(one, one.namedIn, 'may use'),
+    )
+    .filter(({ changes, refusal }) => (changes && !changes.project) || refusal?.isLikelyOutput);
+
+/** Returns the refusal for the miss at which node-scripts/run/inputs.py has stopped a task, if its log ends with one. */
+export function observedRefusal(all: readonly LeftOut[], tail: string): Advice | undefined {
+  const [, file = '', verb, variable, path = ''] =
+    /^The task stopped, because (.+?) (uses|writes and reads|reads) (?:the variable (\S+), which your|(.+), which was not sent)/m.exec(
+      tail,
+    ) ?? [];
+  const has = ({ names }: LeftOut, test: (name: string) => boolean): boolean =>
+    names.some((one) => test(one.slice(one.indexOf(':') + 1)));
+  const found =
+    all.find((one) => has(one, (name) => name === (variable ?? path))) ??
+    all.find((one) => has(one, (name) => isAtOrBelow(path, name)));
+  return (
+    found &&
+    refusalOf(found, file, 'uses', found.isOutput || (verb === 'writes and reads' && !LIKELY_INPUT.test(path)))[0]
+  );
+}

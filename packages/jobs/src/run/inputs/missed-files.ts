@@ -1,0 +1,159 @@
+/** Finds the paths that this machine has but the task would not get, and the texts of the program that name them. */
+import { existsSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { dirname, isAbsolute, join, posix, relative, resolve } from 'node:path';
+import { type Advice, firstEntries } from '@synkti/client/terminal';
+import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
+import { hasPrivateName } from '@synkti/core/text/credentials';
+import { isBuildFolder } from '../../tasks/upload/ignored-inputs.ts';
+import { groupFinder, LIKELY_INPUT } from '../../tasks/upload/input-advice.ts';
+import { type ScanEntry, type ScanReason, shownPath } from '../../tasks/upload/scan.ts';
+import { dataWithPaths } from '../diagnosis/paths.ts';
+import type { Draft } from '../stages/draft.ts';
+import { outerFolderContaining } from '../surroundings.ts';
+import { textsAt } from '../tables.ts';
+import { matchesWildcard } from '../waivers.ts';
+import type { Mention } from './mentions.ts';
+
+const CAUSES: Partial<Record<ScanReason, string>> = {
+  'git-rule': 'Git ignores',
+  personal: 'Git ignores',
+  link: 'links to something that is not sent',
+  'git-link': 'links into .git',
+  credentials: 'can hold credentials',
+  'no-room': 'is too large for the project',
+  excluded: 'a rule excludes only because rules ignore case',
+};
+/** A tool writes these again, as a build does with the module that has the version. */
+const OF_TOOL = /(^|\/)(__pycache__|node_modules|\.DS_Store|_version\.py|[^/]+\.(pyc|egg-info))$/;
+/** Matches the system folders that nodes and containers have too. */
+const SYSTEM_PATH = /^\/((dev|proc|sys|s?bin|usr|etc|lib\d*|run)(\/|$)|((var\/)?tmp|home|opt|mnt|var|root)?\/?$)/;
+/** More entries of one folder are named together. */
+const MAX_SIBLINGS = 3;
+
+/** Returns the part of a pattern before its first computed name. */
+export const fixedPart = (pattern: string): string => pattern.replace(/(^|\/)[^/]*[*?].*/, '');
+
+/** Returns the entries that are not sent, unless the user has decided on them, or they belong to a tool. */
+export function undecidedEntries(
+  { inputs: { project, given, dataPlaces } }: Draft,
+  unfitting: readonly string[],
+): ScanEntry[] {
+  const keys = ['output', 'output.folder', 'checkpoint', 'checkpoint.folder', 'checkpoint.resumeFrom'];
+  const own = keys.flatMap((key) => textsAt(given, key)).map((path) => posix.join(fixedPart(path), '.'));
+  return project.scan
+    .revised(({ path }) => (unfitting.includes(path) ? 'no-room' : undefined))
+    .entries.filter(
+      (entry) =>
+        entry.reason in CAUSES &&
+        (entry.reason !== 'excluded' || entry.isOtherCase) &&
+        !OF_TOOL.test(entry.path) &&
+        !isBuildFolder(entry) &&
+        // A user who names a part of a folder as data or as output has decided on that folder.
+        ![...own, ...dataPlaces].some((top) => isAtOrBelow(entry.path, top) || isAtOrBelow(top, entry.path)),
+    );
+}
+
+/** A pattern that starts with a computed folder, as `{root}/data` does, can start anywhere. */
+const partsOf = (pattern: string): string[] => pattern.replace(/^((\*+|\.\.)?\/)+/, '').split('/');
+
+/** True if a pattern names an entry, something in it, or a folder around it that is listed or has nothing else. */
+function isNamed(
+  entry: ScanEntry,
+  { text, use, file, isObserved }: Mention,
+  directory: string,
+  isAlone: boolean,
+): boolean {
+  const [parts, names] = [partsOf(text), entry.path.split('/')];
+  const isSearch = !isObserved && text.startsWith('**/') && use === 'read';
+  if (isSearch)
+    return [{ name: posix.basename(entry.path) }, ...firstEntries(entry.source, 200)].some(({ name }) =>
+      matchesWildcard(name, posix.basename(text)),
+    );
+  if (!/\w/.test(parts[0] ?? '') || (parts[0]?.startsWith('*') && use !== 'read')) return false;
+  return [...names.keys()].some((at) => {
+    const [start, rest] = [names.slice(0, at).join('/') || '.', names.slice(at)];
+    const mayStart = [directory, posix.dirname(file), '.'].includes(start) || (!isObserved && /^\w.*\./.test(text));
+    if (!mayStart || !rest.every((name, index) => matchesWildcard(name, parts[index] ?? '*'))) return false;
+    if (parts.length < rest.length)
+      return isAlone || LIKELY_INPUT.test(text) || (use === 'read' && parts.length === rest.length - 1);
+    return existsSync(join(entry.source, fixedPart(parts.slice(rest.length).join('/')))) || entry.kind === 'link';
+  });
+}
+
+/** Returns a function that finds the mentions of an entry. */
+export function mentionFinder(
+  { inputs: { project } }: Draft,
+  mentions: readonly Mention[],
+): (entry: ScanEntry) => Mention[] {
+  const groupOf = groupFinder(project.scan);
+  const byStart = Map.groupBy(mentions, ({ text }) =>
+    /^\*\*|^[^/]*\*/.test(text) && partsOf(text)[0]?.includes('*') ? '*' : partsOf(text)[0],
+  );
+  const patterns = (byStart.get('*') ?? []).filter(({ use }) => use === 'read');
+  const started = (byStart.get('*') ?? []).filter(({ use, text }) => use !== 'read' && /^\w/.test(text));
+  return (entry) =>
+    [...new Set(entry.path.split('/').flatMap((name) => byStart.get(name) ?? [])), ...patterns, ...started].filter(
+      (one) => isNamed(entry, one, project.directory, groupOf(shownPath(entry)) !== shownPath(entry)),
+    );
+}
+
+/** Groups entries under the paths that messages name: a folder with nothing else to send, or many files of one kind. */
+export function groupEntries({ inputs: { project } }: Draft, entries: readonly ScanEntry[]): Map<string, ScanEntry[]> {
+  const groupOf = groupFinder(project.scan);
+  const own = (one: ScanEntry): string => (hasPrivateName(one.path) ? one.path : groupOf(shownPath(one)));
+  const together = (path: string): string =>
+    posix.join(
+      posix.dirname(path),
+      /\/$|(^|\/)\.?[^./]*$/.test(path) || hasPrivateName(path) ? posix.basename(path) : `*${posix.extname(path)}`,
+    );
+  const siblings = Map.groupBy(new Set(entries.map(own)), together);
+  const isMany = (path: string): boolean => (siblings.get(together(path))?.length ?? 0) > MAX_SIBLINGS;
+  return Map.groupBy(entries, (one) => (isMany(own(one)) ? together(own(one)) : own(one)));
+}
+
+/** Returns the refusal of a group of entries. @param start the words before the path, such as "train.py uses" */
+export function refusalInside({ inputs }: Draft, path: string, entry: ScanEntry, start: string): Advice {
+  const { project, data } = inputs;
+  const without = `${project.fromDirectory(path)}${path.endsWith('/') ? '/' : ''}`;
+  const isPrivate = path === entry.path && (entry.reason === 'credentials' || hasPrivateName(path));
+  const note = {
+    text: `${start} ${without}, which ${CAUSES[isPrivate ? 'credentials' : entry.reason]}.`,
+    refusal: { without },
+  };
+  if (entry.reason === 'git-link') return { ...note, fix: 'To send it, replace the link with a copy.' };
+  if (isPrivate) {
+    const fix = 'A secret (--secret NAME) is safer, because everyone who submits tasks can read a file that is sent.';
+    return { ...note, fix, refusal: { without, sending: { data: [...data, entry.source] } } };
+  }
+  const isAround = isAtOrBelow(project.directory, path.replace(/\/$/, ''));
+  const sent = path.includes('*') || isAround ? null : dataWithPaths(inputs, [path]);
+  if (sent !== null) return { ...note, remedy: 'send-ignored-input', changes: { data: sent } };
+  const lines = path.endsWith('/') ? `the lines !/${path} and !/${path}**` : `the line !/${path}`;
+  return { ...note, fix: `To send it with any credentials in it, add ${lines} to .synktiignore.` };
+}
+
+/** Returns the place of this machine that a text names above the project, in the home folder, or by an absolute path. */
+export function placeOutside({ inputs: { project, data } }: Draft, { text, file }: Mention): string | undefined {
+  const pattern = text.replace(/^\*\/(?=\.\.\/)/, '');
+  if (!/^(\.\.\/|~?\/).*\w/.test(pattern) || /^~?\/\.?[^/]*\*|\/\.cache\b/.test(pattern)) return undefined;
+  const place = resolve(project.root, project.directory, fixedPart(pattern).replace(/^~(?=\/)/, homedir()));
+  const isElsewhere = isAbsolute(pattern) ? !SYSTEM_PATH.test(place) : !isAtOrBelow(place, project.root);
+  // Code often starts such a path at its own folder.
+  const isInside =
+    pattern.startsWith('..') && file !== '' && project.hasFolder(posix.join(dirname(file), fixedPart(pattern)));
+  const isData = data.some((one) => resolve(one) === place && !isAtOrBelow(place, project.root));
+  return isElsewhere && !isInside && !isData && existsSync(place) ? place : undefined;
+}
+
+/** @param without the path as the program writes it */
+export function refusalOutside({ inputs: { project } }: Draft, without: string, place: string, start: string): Advice {
+  const text = `${start} ${without}, which ${isAbsolute(without) ? 'a node in AWS does not have' : 'lies outside the folder that is sent'}.`;
+  const refusal = { without, isOnlyInAws: isAbsolute(without) };
+  const wider = without.startsWith('..') ? outerFolderContaining(project, place) : undefined;
+  if (wider !== undefined) return { text, refusal, remedy: 'send-argument-above', changes: { project: wider } };
+  const fix = isAtOrBelow(place, project.root)
+    ? `To send it, use the relative path ${relative(join(project.root, project.directory), place) || '.'}.`
+    : 'To send it, link to it from this folder, use that relative path, and pass the link to --data.';
+  return { text, fix, refusal };
+}

@@ -1,0 +1,104 @@
+/** Finds the variables of the user's shell that a task does not get, and the reads that the task cannot observe. */
+
+import { existsSync } from 'node:fs';
+import { isAbsolute, join, relative } from 'node:path';
+import type { Advice } from '@synkti/client/terminal';
+import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
+import { mayBeSecretVariable } from '@synkti/core/text/credentials';
+import type { Draft } from '../stages/draft.ts';
+import { tableAt } from '../tables.ts';
+import { USES_ZONE } from '../time-zone.ts';
+import type { Source } from './code-text.ts';
+import { isPython, type Mention, observesPython } from './mentions.ts';
+
+/** Matches the variables that describe a machine, its terminal, or its network. A node has its own. */
+const MACHINE_VARIABLE =
+  /^((|MAN|INFO|PYTHON|CLASS|C|GO|NODE_|PKG_CONFIG_|\w*(LIBRARY|INCLUDE|PREFIX)_)PATH|HOME|USER(NAME)?|LOGNAME|(OLD)?PWD|SHELL|SHLVL|PS\d|_|TERM(_\w+)?|TMUX\w*|COLORTERM|LS_COLORS|COLUMNS|LINES|(NO|FORCE)_COLOR|(CUDA|JAVA)_HOME|EDITOR|PAGER|LESS|MAIL|LANG|LANGUAGE|TE?MP(DIR)?|HOSTNAME|DISPLAY|CI|VIRTUAL_ENV\w*|PYTHON(UNBUFFERED|DONTWRITEBYTECODE)|CUDA_VISIBLE_DEVICES|\w+_(THREADS|PROXY|proxy|CA_BUNDLE|CA_CERTS)|(SYNKTI|AWS|CONDA|XDG|LC|SSH|SSL_CERT|PIP|UV)_\w+)$/;
+/** Matches a name as shells, Make, JavaScript, Perl, and Hydra write it, or as a text beside `environ`, `getenv`, and the like. */
+const NAMED_READ =
+  /(?:(?<![\w)\]])\$(?!ENV\{)[{(]?|\benv[.:]|ENV\{)([A-Za-z]\w*)\b|(?:env|Env|ENV)(?:iron|_?var)?\b.{0,12}?\s*["'](\w+)["'](?!\]\s*=(?!=))|\{([^{}]*)\}\s*=\s*process\.env/g;
+const COMPUTED_READ =
+  /(environ(\.get)?|getenv|process\.env)\s*[[(]\s*(f["']|["']\w+["'] *\+|[a-zA-Z_][\w.]*[^"'\w])|\bdecouple\b|= *os\.environ$|(environ|getenv) as /m;
+/** The task cannot tell which names a program takes from a copy of its variables. */
+const COPY = /\benviron\.(items|keys|copy)\(|(dict\(|\*\*|for \w+ in )(os\.)?environ\b(?![.[])/;
+
+/** Guesses whether a variable holds a credential, from its name or from its value, such as a URL with a login or a query. */
+export const isCredential = (name: string, value = ''): boolean =>
+  (/TOKEN|KEY|SECRET|PASS|CREDENTIAL|WEBHOOK|COOKIE|PRIVATE|AUTH(?!OR$)|(^|_)(DSN|PWD|PAT)$/i.test(name) &&
+    !/TOKENS|TOKENIZER|PASSES/i.test(name)) ||
+  /:\/\/.*[@?]/.test(value) ||
+  mayBeSecretVariable(name, value);
+
+/** Returns a function that finds the file which reads a variable by a literal, or in a way that the task cannot observe. */
+export function readerFinder(draft: Draft, sources: readonly Source[], mentions: readonly Mention[]) {
+  const [names, prefixes] = [new Map<string, string>(), new Map<string, string>()];
+  const isSeen = (source: Source): boolean =>
+    observesPython(draft) && (isPython(source) || (/\.ya?ml$/.test(source.path) && source.text.includes('oc.env')));
+  const takesAny = sources.some((one) => COPY.test(one.text) || (!isSeen(one) && COMPUTED_READ.test(one.text)));
+  const assigned = mentions.flatMap(({ use, text }) => (use === 'sets variable' ? text : []));
+  for (const { use, text, file } of mentions) {
+    if (use === 'reads variable' && !assigned.includes(text)) names.set(text, file);
+    if (takesAny && /^[A-Z][A-Z\d_]*_\*?$/.test(text)) prefixes.set(text.replace('*', ''), file);
+  }
+  for (const source of sources) {
+    const { path, text } = source;
+    const add = (name: string): unknown => names.has(name) || names.set(name, path);
+    // A script that sets a variable before its first use does not depend on the shell.
+    const isOwn = (name: string): boolean =>
+      new RegExp(`^(export |for |read |process\\.env\\.)?${name}( *:?=| in |$)(?!.*\\b${name}\\b)`).test(
+        new RegExp(`^.*\\b${name}\\b.*`, 'm').exec(text)?.[0] ?? '',
+      );
+    for (const [, bare, quoted, list] of (isSeen(source)
+      ? (text.match(/^[ \t]*!.*/gm) ?? []).join('\n')
+      : text
+    ).matchAll(NAMED_READ))
+      for (const name of (bare ?? quoted ?? list)?.match(/\w+/g) ?? [])
+        if (name in process.env && !isOwn(name)) add(name);
+    if (takesAny) text.match(/(?<=["'])[A-Z][A-Z\d_]+(?=["'](?!\]\s*=[^=]|\s*:))/g)?.forEach(add);
+    // Pydantic's settings, and others with a prefix, search a copy of the variables.
+    for (const [, prefix = ''] of text.matchAll(/env(?:var)?_prefix\W{1,6}["'](\w+)/g))
+      prefixes.set(prefix.toUpperCase(), path);
+    for (const [, body = ''] of text.matchAll(/^class \w+\(.*BaseSettings.*\n((?:[ \t].*\n?|\n)*)/gm))
+      for (const name of body.match(/(?<=^[ \t]+|(alias|env) *= *["'])\w+(?= *:|["'])/gm) ?? [])
+        add(name.toUpperCase());
+    if (isPython(source)) ['PYTHONHASHSEED', 'PYTHONOPTIMIZE'].forEach(add);
+    if (USES_ZONE.test(text)) add('TZ');
+  }
+  return (name: string): string | undefined =>
+    names.get(name) ?? [...prefixes].find(([one]) => name.startsWith(one))?.[1];
+}
+
+/** True if the task gets a variable, or its command sets it. */
+export const isGiven = ({ inputs: { given }, provided, program, packages }: Draft, name: string): boolean =>
+  [...['env', 'each', 'secrets'].map((key) => tableAt(given, key)), packages.variables ?? {}].some(
+    (all) => name in all,
+  ) ||
+  provided.includes(name) ||
+  program.command.some((word) => word.startsWith(`${name}=`));
+
+export const undecidedVariables = (draft: Draft): string[] =>
+  Object.keys(process.env)
+    .filter((name) => /^\w+$/.test(name) && !MACHINE_VARIABLE.test(name) && !isGiven(draft, name))
+    .sort();
+
+/** Returns the value that a task needs. The project lies at another path there. */
+export function passedValue({ inputs: { project } }: Draft, name: string): string {
+  const value = process.env[name] ?? '';
+  const isInside = isAbsolute(value) && isAtOrBelow(value, project.root);
+  return isInside ? relative(join(project.root, project.directory), value) || '.' : value;
+}
+
+export function variableRefusal(draft: Draft, name: string, start: string): Advice {
+  const text = `${start.replace(/use(s?)$/, 'read$1')} the variable ${name}, which your shell sets.`;
+  const [note, value] = [{ text, refusal: { without: name } }, passedValue(draft, name)];
+  if (isCredential(name, value) && !existsSync(value)) {
+    const commands = [['synkti', 'secrets', 'set', name]];
+    const fix = 'It may be a credential, so store it before you send it:';
+    return { ...note, fix, remedy: 'pass-secret', commands, changes: { secret: [name] } };
+  }
+  return {
+    ...note,
+    remedy: 'pass-variables',
+    changes: { env: [value === process.env[name] ? name : `${name}=${value}`] },
+  };
+}

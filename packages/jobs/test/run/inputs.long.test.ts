@@ -1,0 +1,165 @@
+/** Where a missing input stops a Python program: before the upload, in the task, or not at all. */
+import { existsSync, readFileSync } from 'node:fs';
+import { homedir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { planRun } from '../../src/run/plan.ts';
+import { openAdvice } from '../../src/run/waivers.ts';
+import { runPlanned } from './observed.ts';
+import { type Files, folderWith } from './planned.ts';
+
+const PRELUDE = 'import glob, os, shutil, sqlite3, subprocess, sys\nfrom os.path import *\nfrom pathlib import Path\n';
+const IGNORED = {
+  '.gitignore': 'data/\nresults/\n*.db\n.cache/',
+  'data/a.txt': '',
+  'results/r.json': '',
+  'a.db': '',
+  '.cache/x': '',
+};
+/** A package outside the project, as far as the observer can tell. */
+const library = (name: string, code: string): Files => ({ [`site-packages/${name}.py`]: `import os\n${code}` });
+
+function inShell(variables: Record<string, string>): void {
+  const spy = vi
+    .spyOn(process, 'env', 'get')
+    .mockReturnValue({ PATH: process.env.PATH, HOME: homedir(), ...variables });
+  onTestFinished(() => spy.mockRestore());
+}
+
+async function planOf(code: string, files: Files, { command = ['a.py'], fields = {}, inside = '.' } = {}) {
+  const script = `${PRELUDE}sys.path.append("site-packages")\n${code}`;
+  const root = folderWith({ ...files, [join(inside, 'a.py')]: script });
+  return planRun({ folder: join(root, inside), command, fields, isFlags: true });
+}
+
+async function outcome(...given: Parameters<typeof planOf>): Promise<string> {
+  const plan = await planOf(...given);
+  const refused = openAdvice(plan.advice, plan, true).flatMap(({ refusal }) => refusal?.without ?? []);
+  if (refused.length > 0) return `before: ${refused}`;
+  const { missed, status, stderr } = runPlanned(plan);
+  return missed ? `task: ${missed}` : status === 0 ? 'runs' : stderr;
+}
+
+it.each([
+  ['glob.glob("data/*.txt")', 'before: data/'],
+  ['print(f"{glob.glob(\'data/*.txt\')}")', 'before: data/'],
+  ['open(join("data", "a.txt")).read()', 'before: data/'],
+  ['for p in (Path(__file__).parent / "data").iterdir(): pass', 'task: data/'],
+  ['root = "."\nlist(os.walk(f"{root}/data"))', 'task: data/'],
+  ['glob.glob("**/*.txt", recursive=True)', 'task: data/'],
+  ['list(Path().rglob("*.js" + "on"))', 'task: results/'],
+  ['glob.glob("*.py"), list(Path().glob("*.txt")), glob.glob("**/*.csv", recursive=True)', 'runs'],
+  ['folder = "results"\ntry: os.listdir(folder)\nexcept OSError: pass', 'task: results/'],
+  ['OUT = "results"\nos.makedirs(OUT)\nif exists(join(OUT, "r.json")): pass', 'task: results/'],
+  ['if Path("results").is_dir(): x = 1\nos.makedirs("results")', 'task: results/'],
+  ['os.access("results/r.json", os.R_OK)', 'task: results/'],
+  ['try: open("results/r.json")\nexcept OSError: open("results/r.json", "w")', 'task: results/'],
+  ['os.system("cat data/a.txt > results/r.json")', 'task: data/'],
+  ['subprocess.run(["cat", "data/a.txt"])', 'task: data/'],
+  ['name = "a.db"\nsqlite3.connect(name)', 'task: a.db'],
+  ['os.listdir()', 'task: a.db'],
+  ['exists(".cache/x")', 'task: .cache/'],
+  ['import multiprocessing as m\nm.get_context("fork").Pool(1).map(exists, ["data"])', 'runs'],
+  [
+    'import multiprocessing as m\ndef f(p): return exists(p)\nm.get_context("fork").Pool(1).map(f, ["data"])',
+    'task: data/',
+  ],
+  ['import cv2\npath = "data/a.txt"\ncv2.imread(path)', 'before: data/'],
+  ['"""Reads data/a.txt."""\nx = {}\nx.setdefault("data", [])\ndata = x["data"]\nprint("results")', 'runs'],
+  ['import argparse\nargparse.ArgumentParser().add_subparsers().add_parser("data")', 'runs'],
+  ['os.makedirs("results/a", exist_ok=True)\nopen(f"results/{1}.json", "w")', 'runs'],
+  ['if not exists("./results"):\n  print("new")\n  os.makedirs("./results")', 'runs'],
+  ['if exists("results"): shutil.rmtree("results")\nos.mkdir("results")\nd = "results"\nos.listdir(d)', 'runs'],
+  [
+    'o = Path("results").resolve()\nif not o.exists(): o.mkdir()\n(o / "r.json").write_text("1")\nlist(o.iterdir())',
+    'runs',
+  ],
+  ['os.mkdir("results")\nshutil.copy("a.py", "results/r.json")\nopen("results/r.json")', 'runs'],
+  ['exists("data/none.txt")', 'runs'],
+  ['import pickle\npickle.dumps(os.stat)\nassert os.stat in os.supports_fd\nos.stat(0), open(0)', 'runs'],
+])('with ignored data and old results, %j gives "%s"', async (code, wanted) => {
+  expect(await outcome(code, IGNORED)).toBe(wanted);
+});
+
+it.each([
+  ['def save(p): os.path.exists(p)', 'save("results/r.json")', 'runs'],
+  ['def fetch(p): os.path.exists(p)', 'fetch("data/a.txt")', 'task: data/'],
+  ['def scan(): os.listdir("."), os.path.exists(".cache")', 'scan()', 'runs'],
+])('judges the library %j', async (code, call, wanted) => {
+  expect(await outcome(`import lib\nlib.${call}`, { ...IGNORED, ...library('lib', code) })).toBe(wanted);
+});
+
+it.each([
+  ['os.environ.get("LR", 1)', 'before: LR'],
+  ['"LR" in os.environ', 'before: LR'],
+  ['dict(os.environ).get("LR")', 'before: LR'],
+  ['[k for k in os.environ if k.startswith("APP_")]', 'before: APP_SEED'],
+  ['class BaseSettings: pass\nclass S(BaseSettings):\n  lr: float', 'before: LR'],
+  ['from os import environ as e\ne.get("LR")', 'task: LR'],
+  ['os.environ.get("lr".upper())', 'task: LR'],
+  ['try: os.environ["APP_" + "seed".upper()]\nexcept BaseException: pass', 'task: APP_SEED'],
+  ['expandvars("$LR")', 'task: LR'],
+  ['os.system("echo $LR")', 'task: LR'],
+  ['import decouple\ndecouple.config("lr")', 'task: LR'],
+  ['os.environ["LR"] = "1"\nos.environ["LR"]', 'runs'],
+  ['os.environ.pop("lr".upper(), None)', 'runs'],
+  ['subprocess.run(["true"], env={**os.environ, "LR": "1"})\nos.environ.copy()', 'runs'],
+  ['os.getenv("editor".upper())  # os.getenv("LR")', 'runs'],
+])('with variables in the shell, %j gives "%s"', async (code, wanted) => {
+  inShell({ LR: '0.5', APP_SEED: '1', EDITOR: 'vi' });
+  expect(await outcome(code, library('decouple', 'def config(name): os.getenv(name.upper())'))).toBe(wanted);
+});
+
+it.each([
+  [['a.py', 'results'], 'task: results/'],
+  [['sh', '-c', 'PYTHONPATH=. python a.py results; true'], 'task: results/'],
+  [['python', '-I', 'a.py', 'results'], 'task: results/'],
+  [['python', '-S', 'a.py', 'results'], 'before: results/'],
+  [['sh', '-c', 'python a.py data/*'], 'before: data/'],
+])('observes the command %j', async (command, wanted) => {
+  expect(await outcome('isdir(sys.argv[1])', IGNORED, { command })).toBe(wanted);
+});
+
+it('observes an optional module, and a path above the project', async () => {
+  const files = { '.gitignore': 'local.py', 'local.py': '' };
+  expect(await outcome('try: __import__("loc" + "al")\nexcept ImportError: pass', files)).toBe('task: local.py');
+  const around = { '.git/HEAD': '', 'sets/a': '' };
+  expect(await outcome('d = "../sets"\nisdir(d)', around, { inside: 's' })).toBe('task: ../sets');
+  expect(await outcome('(Path(__file__).resolve().parents[1] / "sets").exists()', around, { inside: 's' })).toBe(
+    'task: ../sets',
+  );
+});
+
+it('goes on with --without, and runs the sitecustomize of the project', async () => {
+  inShell({ LR: '0.5' });
+  const files = { ...IGNORED, 'own/sitecustomize.py': 'print("own")' };
+  const fields = { without: ['LR', 'data'], env: { PYTHONPATH: 'own' } };
+  const plan = await planOf(
+    'print(os.getenv("lr".upper()), isdir("data"), sys.modules["sitecustomize"].__file__[-20:])',
+    files,
+    { fields },
+  );
+  expect(runPlanned(plan)).toMatchObject({ status: 0, stdout: 'own\nNone False own/sitecustomize.py\n' });
+});
+
+it('answers all that the program names in one message, and sends no value', async () => {
+  inShell({ LR: 'half', EPOCHS: '3', OTHER: '1' });
+  const code = 'a, b = "data", "results"\nfor key in ["lr", "epochs"]: os.getenv(key.upper())';
+  const plan = await planOf(code, IGNORED);
+  const { advice, marker } = runPlanned(plan);
+  const changes = { env: ['LR', 'EPOCHS'], data: [join(plan.project.root, 'data')], without: ['results/'] };
+  expect((await advice())?.changes).toEqual(changes);
+  expect(readFileSync(join(marker, 'problem'), 'utf8')).toMatch(
+    /^The task stopped, because a.py reads the variable LR/,
+  );
+  expect(readFileSync(join(marker, '../work/.synkti-run/left-out'), 'utf8')).not.toContain('half');
+});
+
+it('only records a variable that a library reads', async () => {
+  inShell({ KERAS_BACKEND: 'jax' });
+  const { status, marker } = runPlanned(
+    await planOf('import lib', library('lib', 'os.getenv("keras_backend".upper())')),
+  );
+  expect([status, existsSync(join(marker, 'problem'))]).toEqual([0, false]);
+  expect(readFileSync(join(marker, 'library-variables'), 'utf8')).toBe('KERAS_BACKEND\n');
+});
