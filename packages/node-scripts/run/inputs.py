@@ -6,6 +6,7 @@ packages/jobs/src/run/inputs/left-out.ts writes the list of names, and reads the
 
 from __future__ import annotations
 
+import _thread
 import os
 import sys
 
@@ -23,7 +24,7 @@ PROGRAM_PID = int(os.environ.get("SYNKTI_PROGRAM_PID", "0"))
 SETTINGS = {"click", "configargparse", "decouple", "dotenv", "dynaconf", "environ", "environs", "envparse"}
 SETTINGS |= {"jsonargparse", "omegaconf", "starlette", "typer"}
 # Inside such a function of a library, a test for a path only prepares a write, or spells the path out.
-PREPARES = r"(?i)(?<!_or_)(save|write|dump|export|\.to_|logg|m(k|ake)_?dir|copy|move|extract|touch|realpath|\.resolve$)"
+PREPARES = r"loggers?\.|\._?(save|write|dump|export|to_|m(k|ake)_?dir|copy|move|touch|(join)?realpath|resolve$)\w*$"
 # Python's search for modules lists their folders, and a pattern has an event of its own.
 SEARCHES = r"^(_frozen_)?importlib|^(glob|pkgutil|linecache|site|zipimport)\.|^pathlib.*(select|glob)|rmtree"
 
@@ -34,6 +35,7 @@ children: dict[str, list[str]] = {}
 # A path that has none of these names is not left out. This test is all that most opened files cost.
 top_names: set[str] = set()
 written: set[str] = set()
+busy: set[int] = set()
 
 
 def stop(kind: str, name: str, frame: FrameType) -> None:
@@ -107,7 +109,8 @@ def find_caller() -> tuple[FrameType | None, list[str]]:
         # What a module does while it is imported has nothing to do with its importer.
         if frame.f_code.co_name == "<module>":
             break
-    return (None if caller and caller.f_code.co_filename.startswith(OWN_FOLDER + "/lib") else caller), functions
+    caller = caller or next(stack(sys._getframe()), None)
+    return (None if caller and "/.synkti-run/lib/" in caller.f_code.co_filename else caller), functions
 
 
 def miss_variable(name: str) -> None:
@@ -122,7 +125,7 @@ def miss_variable(name: str) -> None:
         )
         if (is_own(caller) and is_direct) or library in SETTINGS or variables.get(name) == "named":
             report("variable", name, caller)
-        elif variables.get(name) == "variable" and not is_own(caller):
+        elif variables.get(name) == "variable" and not is_own(caller) and not is_standard(caller):
             variables[name] = "noted"
             append("library-variables", f"{name}\n")
 
@@ -132,8 +135,8 @@ class Environ(os._Environ):  # type: ignore[type-arg]
         try:
             return super().__getitem__(name)
         except KeyError:
-            if sees_all or name in variables:
-                miss_variable(name)
+            if sees_all or os.fsdecode(name) in variables:
+                guarded(miss_variable, os.fsdecode(name))
             raise
 
     def __reduce_ex__(self, _: Any) -> Any:
@@ -167,7 +170,11 @@ def only_prepares(frame: FrameType, path: str) -> bool:
     import linecache
     import re
 
-    for node in ast.walk(ast.parse("".join(linecache.getlines(frame.f_code.co_filename)))):
+    try:
+        tree = ast.parse("".join(linecache.getlines(frame.f_code.co_filename)))
+    except (SyntaxError, ValueError):
+        return False
+    for node in ast.walk(tree):
         if isinstance(node, ast.If) and node.lineno <= frame.f_lineno <= (node.test.end_lineno or 0):
             inner = [one for statement in node.body + node.orelse for one in ast.walk(statement)]
             calls = [getattr(one.value, "func", None) for one in inner if isinstance(one, ast.Expr)]
@@ -194,7 +201,7 @@ def check(given: Any, use: str) -> None:
     import re
 
     caller, functions = find_caller()
-    skipped = {"open": "rmtree|^linecache", "match": "^$", "list": f"{SEARCHES}|logg", "test": f"{SEARCHES}|{PREPARES}"}
+    skipped = {"open": "rmtree|^linecache", "match": "^$", "list": f"{SEARCHES}|loggers", "test": f"{SEARCHES}|{PREPARES}"}
     if any(re.search(skipped[use], one) for one in functions) or caller is None:
         return
     if "own" in paths[nearest] and (use == "list" or not is_own(caller)):
@@ -248,10 +255,6 @@ def on_command(command: Any) -> None:
 
     line = " ".join(map(os.fsdecode, command if isinstance(command, (list, tuple)) else [command]))
     for part in re.split(r"[;&|\n]", re.sub(r"^\S*sh -c |(>|\s-o|\s--out\S*|\btee( -a)?)[\s=]*\S+", "", line)):
-        for name in re.findall(r"\$\{?(\w+)", part):
-            if name in variables and name not in os.environ and f"{name}=" not in line:
-                variables[name] = "named"
-                miss_variable(name)
         if not re.match(r"\s*\S*\b(python[\d.]*|mkdir|rm|touch|echo|git)\s", part):
             for word in re.findall(r"[^\s\"'=<(),]+", part)[1:]:
                 on_pattern(word) if "*" in word and "/" in word else on_path(word)
@@ -281,11 +284,15 @@ if sys.version_info < (3, 10):  # noqa: UP036
 
 
 def guarded(handler: Callable[..., object], *arguments: Any) -> None:
-    """A descriptor in place of a path, or a source that cannot be parsed, must not raise an error in the program."""
-    try:  # noqa: SIM105
-        handler(*arguments)
-    except (OSError, TypeError, ValueError, ImportError):
-        pass
+    """Runs a handler without observing it. An odd argument, such as a descriptor, must not raise an error in the program."""
+    if (thread := _thread.get_ident()) not in busy:
+        busy.add(thread)
+        try:
+            handler(*arguments)
+        except (OSError, TypeError, ValueError, ImportError):
+            pass
+        finally:
+            busy.discard(thread)
 
 
 def audit(event: str, arguments: Any, is_unrelated: Any = top_names.isdisjoint) -> None:
@@ -353,7 +360,7 @@ def start() -> None:
                 linked.add(path)
                 path, _, last = path.rpartition("/")
                 children.setdefault(path, []).append(last)
-    os.environ.__class__ = Environ
+    os.environ.__class__ = os.environb.__class__ = Environ
     if paths:
         for function in (os.stat, os.lstat, os.access):
             PathTest(function)

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { joinChanges } from '@synkti/client/terminal';
+import { describeTail } from '@synkti/core/tasks/queue/reports/tail-facts';
 import type { Lease } from '@synkti/core/tasks/queue/task';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { diagnose } from '../../src/run/diagnosis/diagnose.ts';
@@ -29,15 +30,10 @@ it.each([
   ['a.js', 'process.env.APP_SEED', true],
   ['a.js', 'const { APP_SEED } = process.env', true],
   ['a.jl', 'get(ENV, "APP_SEED", 1)', true],
-  ['a.py', 'os.environ.get("APP_" + name)', true],
-  ['a.py', 'os.getenv(f"APP_{name}")', true],
   ['a.py', 'Config(env_prefix="app_")', true],
   ['a.py', 'class S(BaseSettings):\n  app_seed: int', true],
-  ['a.py', 'for key in ["APP_SEED"]: os.environ.get(key)', true],
   ['a.py', 'os.environ.get(key)', false],
   ['a.py', 'os.environ["APP_SEED"] = "3"\nprint(os.environ["APP_SEED"])', false],
-  ['a.py', 'os.environ["APP_SEED"] = os.getenv("APP_SEED", "3")', true],
-  ['a.py', 'if late:\n  os.environ["APP_SEED"] = "3"\nprint(os.environ["APP_SEED"])', true],
   ['a.py', 'app_seed = os.environ["APP"]', false],
 ])('tells whether %s with %j reads a variable', async (path, code, isRead) => {
   inShell({ APP_SEED: '1' });
@@ -52,27 +48,16 @@ it.each([
   ['uvicorn shop:app', {}],
 ])('follows %s to its app', async (command, more) => {
   inShell({ APP_SEED: '1' });
-  const config = 'os.getenv("APP_SEED")\nURI = "sqlite:///" + os.path.join(base, "a.db")\nconnect("sqlite:///b.db")';
-  const files = { 'shop.py': 'import config', 'config.py': config, '.gitignore': '*.db', 'a.db': '1', 'b.db': '1' };
+  const config = 'os.getenv("APP_SEED")\nconnect("sqlite:///b.db")';
+  const files = { 'shop.py': 'import config', 'config.py': config, '.gitignore': '*.db', 'b.db': '1' };
   const { advice } = await plan({ ...files, ...more }, { command });
-  expect(advice.flatMap(({ refusal }) => refusal?.without ?? []).sort()).toEqual(['APP_SEED', 'a.db', 'b.db']);
-});
-
-it('names the variables of a library only if the program uses it, and passes none', async () => {
-  inShell({ MLFLOW_RUN: '1', MLFLOW_TOKEN: '1', MLFLOW_STORE: '/here', DVC_NO_ANALYTICS: '1' });
-  expect((await plan({})).advice).toEqual([]);
-  const { advice, said } = await plan({ 'requirements.txt': 'mlflow' });
-  expect([said, joinChanges(advice)]).toEqual([
-    expect.stringContaining('task: MLFLOW_RUN, MLFLOW_STORE, MLFLOW_TOKEN.'),
-    undefined,
-  ]);
+  expect(advice.flatMap(({ refusal }) => refusal?.without ?? []).sort()).toEqual(['APP_SEED', 'b.db']);
 });
 
 it.each([
   ['', 'a.py', false],
   ['import b', 'a.py', true],
   ['run(["sh", "c.sh"])', 'a.py', true],
-  ['', 'pytest', true],
 ])('with %j in %s, tells whether an ignored file of another script matters', async (code, command, matters) => {
   const files = {
     'a.py': code,
@@ -87,7 +72,7 @@ it.each([
 it('names an absolute path in a configuration, but not one of the system or in a comment', async () => {
   const other = folderWith({ in: '', old: '' });
   const yaml = `input: ${other}/in\n# ${other}/old\nshell: /bin/sh\nnew: ${other}/new\nurl: http:/${other}/old`;
-  const { said } = await plan({ 'config.yaml': yaml, 'a.py': 'open("config.yaml")' });
+  const { said } = await plan({ 'config.yaml': yaml, 'a.js': 'open("config.yaml")' }, { command: 'env a.js' });
   expect(said).toBe(`config.yaml uses ${other}/in, which a node in AWS does not have.`);
 });
 
@@ -155,7 +140,7 @@ it('names the folders that lose their files, and the arguments that a sweep repl
 
 it.each([
   ['print(1)', false],
-  ['open("../x")', true],
+  ['open("../shared.py")', true],
   ['import shared', true],
 ])('tells whether %j needs the folder above', async (code, needs) => {
   const { advice, root } = await plan(
@@ -222,14 +207,6 @@ it('repeats the advice on a likely failure if no rule explains the log', async (
   expect(await diagnose(await plan({}), { state: 'failed', tail: 'something else\n' } as Lease)).toBeNull();
 });
 
-it.each([
-  ['.env', '', true],
-  ['docker/.env', '', false],
-  ['keys/kaggle.json', 'open(folder + "kaggle.json")', true],
-])('tells whether the lack of %s can change the result of %j', async (path, code, isRepeated) => {
-  expect((await plan({ [path]: '', 'a.py': code })).advice[0]).toMatchObject({ isRepeated });
-});
-
 it('advises --git if a build takes its version from the repository', async () => {
   const planned = await plan({}, { line: `git init -q; ${COMMIT}` });
   const lease = { state: 'failed', tail: 'set the version with SETUPTOOLS_SCM_PRETEND_VERSION\n' } as Lease;
@@ -279,23 +256,33 @@ it('advises to send only the inputs if the program rewrites a file of its data',
   expect((await diagnose(planned, lease))?.changes).toEqual({ data: [join(root, 'data/raw')] });
 });
 
-it('names the variables with the prefix of a package, and suggests to pass none of them', async () => {
-  inShell({
-    PYTENSOR_FLAGS: 'hidden',
-    SLACK_HOOK: 'hidden',
-    NVIDIA_TF32_OVERRIDE: '0',
-    PYTHON_VERSION: '3',
-    OTHER_FLAGS: '1',
-  });
-  const { advice, said } = await plan({ 'requirements.txt': 'pytensor\nslack-sdk\ntorch\npython-dotenv' });
-  expect(said).toMatch(/task: NVIDIA_TF32_OVERRIDE, PYTENSOR_FLAGS, SLACK_HOOK\.$/);
-  expect([joinChanges(advice), JSON.stringify(advice).includes('hidden')]).toEqual([undefined, false]);
+it('has a note only for a variable that native code reads, and that changes results', async () => {
+  inShell({ OPENBLAS_CORETYPE: 'x', PYTENSOR_FLAGS: 'x', XLA_FLAGS: 'hidden' });
+  const { advice } = await plan({ 'a.py': 'import jax', 'requirements.txt': 'jax', '.env': 'A=1' });
+  expect(advice).toMatchObject([{ changes: { env: ['XLA_FLAGS'] } }]);
 });
 
-it('takes no prefix from a package whose name starts with an underscore, as in the exports of conda', async () => {
-  inShell({ UNRELATED: '1' });
-  const { said } = await plan({ 'environment.yml': 'channels: [conda-forge]\ndependencies: [python, _openmp_mutex]' });
-  expect(said).toBe('');
+it.each([
+  ["ModuleNotFoundError: No module named 'tensorflow'", 'KERAS_BACKEND', { env: ['KERAS_BACKEND'] }],
+  ["ModuleNotFoundError: No module named 'tensorflow'", undefined, { with: ['tensorflow'] }],
+  ["ModuleNotFoundError: No module named 'tensorflow'\nValueError: no backend", undefined, undefined],
+  [
+    "ModuleNotFoundError: No module named 'tensorflow'\nValueError: set KERAS_BACKEND",
+    undefined,
+    { env: ['KERAS_BACKEND'] },
+  ],
+])('answers %j, after a library has read %s, with %j', async (log, unsetVariables, changes) => {
+  inShell({ KERAS_BACKEND: 'jax' });
+  const lease = { state: 'failed', ...describeTail(`${log}\n`, `${log}\n`, { unsetVariables }) } as Lease;
+  expect((await diagnose(await plan({}), lease))?.changes).toEqual(changes);
+});
+
+it('uses the dependency file beside the script, and asks if the root has another', async () => {
+  const files = { 'src/b.py': 'import six', 'src/requirements.txt': 'six==1.15.0\nidna' };
+  const alone = await plan(files, { command: 'src/b.py' });
+  expect([alone.choices.packages, alone.said]).toEqual(['from src/requirements.txt', '']);
+  const { advice } = await plan({ ...files, 'requirements.txt': 'idna' }, { command: 'src/b.py' });
+  expect(advice).toMatchObject([{ refusal: { without: 'src/requirements.txt' }, changes: { with: ['six==1.15.0'] } }]);
 });
 
 it('suggests a secret for a credential that the code reads', async () => {
@@ -347,12 +334,6 @@ it('suggests Rust from conda-forge for the cargo of rustup', async () => {
   expect(found?.changes).toEqual({ with: ['conda:rust'] });
 });
 
-it('names the variables of NumPy, but not those of tools that cannot change a result', async () => {
-  inShell({ OPENBLAS_CORETYPE: 'x', TOX_OVERRIDE: 'x', PYTHONUNBUFFERED: '1' });
-  const { said } = await plan({ 'requirements.txt': 'numpy\ntox', 'a.py': 'getenv("PYTHONUNBUFFERED")' });
-  expect(said).toMatch(/task: OPENBLAS_CORETYPE\.$/);
-});
-
 it('suggests no environment that has never run the modules above the folder', async () => {
   const root = folderWith({ 's/b.py': 'import attrs, own', 'own.py': 'import idna', '.git/HEAD': '' });
   const interpreter = environmentWith(installed('attrs-1'));
@@ -367,16 +348,6 @@ it.each([
 ])('advises no other packages for %s, which brings its own', async (command, files, said) => {
   const above = { 'pyproject.toml': '', '.git/HEAD': '' };
   expect((await plan({ ...files, ...above }, { command, inside: 's' })).said).toMatch(said);
-});
-
-it.each([
-  ['build/lib/a.py', 'a.py', false],
-  ['target/CACHEDIR.TAG', 'a.py', false],
-  ['target/CACHEDIR.TAG', 'a.py target/x', true],
-  ['build/table.csv', 'a.py', true],
-])('tells whether the ignored %s is an input of %s', async (path, command, isInput) => {
-  const files = { [path]: '', 'a.py': '# build the target', '.gitignore': 'build/\ntarget/' };
-  expect((await plan(files, { command })).said.includes('which the task does not get')).toBe(isInput);
 });
 
 it('finds the member of a workspace whose package is named after the missing module', async () => {

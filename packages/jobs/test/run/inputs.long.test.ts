@@ -20,9 +20,8 @@ const IGNORED = {
 const library = (name: string, code: string): Files => ({ [`site-packages/${name}.py`]: `import os\n${code}` });
 
 function inShell(variables: Record<string, string>): void {
-  const spy = vi
-    .spyOn(process, 'env', 'get')
-    .mockReturnValue({ PATH: process.env.PATH, HOME: homedir(), ...variables });
+  const env = { PATH: process.env.PATH, HOME: homedir(), ...variables };
+  const spy = vi.spyOn(process, 'env', 'get').mockReturnValue(env);
   onTestFinished(() => spy.mockRestore());
 }
 
@@ -37,7 +36,7 @@ async function outcome(...given: Parameters<typeof planOf>): Promise<string> {
   const refused = openAdvice(plan.advice, plan, true).flatMap(({ refusal }) => refusal?.without ?? []);
   if (refused.length > 0) return `before: ${refused}`;
   const { missed, status, stderr } = runPlanned(plan);
-  return missed ? `task: ${missed}` : status === 0 ? 'runs' : stderr;
+  return missed ? `task: ${missed}` : status === 0 ? 'runs' : stderr.slice(-300);
 }
 
 it.each([
@@ -57,9 +56,10 @@ it.each([
   ['os.system("cat data/a.txt > results/r.json")', 'task: data/'],
   ['subprocess.run(["cat", "data/a.txt"])', 'task: data/'],
   ['name = "a.db"\nsqlite3.connect(name)', 'task: a.db'],
+  ['try: sqlite3.connect("sqlite:///a.db"[10:])\nexcept Exception: pass', 'task: a.db'],
   ['os.listdir()', 'task: a.db'],
   ['exists(".cache/x")', 'task: .cache/'],
-  ['import multiprocessing as m\nm.get_context("fork").Pool(1).map(exists, ["data"])', 'runs'],
+  ['import multiprocessing as m\nm.get_context("fork").Pool(1).map(exists, ["data"])', 'task: data/'],
   [
     'import multiprocessing as m\ndef f(p): return exists(p)\nm.get_context("fork").Pool(1).map(f, ["data"])',
     'task: data/',
@@ -99,7 +99,9 @@ it.each([
   ['os.environ.get("lr".upper())', 'task: LR'],
   ['try: os.environ["APP_" + "seed".upper()]\nexcept BaseException: pass', 'task: APP_SEED'],
   ['expandvars("$LR")', 'task: LR'],
-  ['os.system("echo $LR")', 'task: LR'],
+  ['os.system("echo $LR")', 'before: LR'],
+  ['os.environ["LR"] = os.getenv("LR", "3")', 'task: LR'],
+  ['for key in ["LR"]: os.environ.get(key)', 'task: LR'],
   ['import decouple\ndecouple.config("lr")', 'task: LR'],
   ['os.environ["LR"] = "1"\nos.environ["LR"]', 'runs'],
   ['os.environ.pop("lr".upper(), None)', 'runs'],

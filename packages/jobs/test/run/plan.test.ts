@@ -95,7 +95,7 @@ it('names the private files, and sends them only with the lines that it advises'
     '.netrc': '',
     'ck/state': '',
   };
-  const request = { fields: { checkpoint: './ck/' } };
+  const request = { command: ['true'], fields: { checkpoint: './ck/' } };
   const { own, notes } = await plan(files, request);
   expect(own.sort()).toEqual(['.env.example', 'a.py', 'k/ca.pem']);
   expect(notes).toContain('.env, .netrc, k/a.pem');
@@ -154,6 +154,7 @@ it.each([
   ['node a.js', { 'a.js': "require('./lib')", 'lib/index.js': HANDLER }, '.', undefined],
   ['npm start', { 'a.js': '', 'b.rb': 'trap("USR1")', 'c.php': '' }, '.', ['node', 'php']],
   ['ruby -e 1', {}, '.', ['ruby']],
+  ['node a.js', { 'a.js': `const help = "reads /*.csv";\n${HANDLER}\n/* end */` }, '.', ['ruby', 'php']],
   ['node a.js', { 'a.js': 'f(); // not SIGUSR1\n/* SIGUSR1 */' }, '.', ['node']],
   ['npx tool', {}, '.', undefined],
   ['npx tool', {}, undefined, ['node', 'ruby', 'php']],
@@ -221,7 +222,7 @@ it('tells credentials from files that only look like them', async () => {
     'example.env': '',
     'model/token.json': '{"access_token": 7, "token": "<s>"}',
   };
-  const { own, notes } = await plan({ ...secret, ...plain });
+  const { own, notes } = await plan({ ...secret, ...plain }, { command: ['true'] });
   expect(own).toEqual(Object.keys(plain));
   for (const name of Object.keys(secret)) expect(notes).toContain(name);
 });
@@ -239,7 +240,7 @@ it('leaves out a link to credentials, and what Git ignores outside .gitignore', 
   execFileSync('sh', ['-c', 'git init -q && git config core.excludesFile rules'], { cwd: folder });
   const { scan } = new Project(folder);
   expect(scan.files.map(({ path }) => path)).toEqual(['.synktiignore', 'a.py', 'wanted/x']);
-  expect((await plan({}, { folder })).notes).toContain('.env, settings');
+  expect((await plan({}, { folder, command: ['true'] })).notes).toContain('.env, settings');
 });
 
 it('names the packages of a folder above, and an absolute path to a new file', async () => {

@@ -25,7 +25,9 @@ async function planIn(root: string, { command = ['a.py'], fields = {}, inside = 
   return { plan, advice, refusals, names: refusals.map(({ refusal }) => refusal?.without) };
 }
 
-const refused = async (files: Files, run?: Run) => (await planIn(folderWith({ 'a.py': '', ...files }), run)).names;
+/** Returns what stops the run, without what its message only mentions. */
+const refused = async (files: Files, run?: Run) =>
+  (await planIn(folderWith({ 'a.py': '', ...files }), run)).advice.flatMap(({ refusal }) => refusal?.without ?? []);
 
 function inShell(variables: Record<string, string>): void {
   const env = { PATH: process.env.PATH, HOME: homedir(), ...variables };
@@ -37,16 +39,8 @@ const IGNORED = { '.gitignore': 'data/\nresults/', 'data/a.txt': '', 'results/r.
 
 it.each([
   ['glob.glob("data/*.txt")', ['data/']],
-  ['for p in (Path(__file__).parent / "data").iterdir(): pass', ['data/']],
-  ['Corpus(f"{root}/data")', ['data/']],
-  ['glob.glob("**/*.txt", recursive=True)', ['data/']],
   ['glob.glob(f"{folder}/*.txt")', []],
-  ['p.add_argument("--in-dir",\n  default="results")\nos.listdir(args.in_dir)', ['results/']],
-  ['OUT = "results"\nos.makedirs(OUT)\nif os.path.exists(join(OUT, "r.json")): skip()', ['results/']],
-  ['def total(folder):\n  return len(os.listdir(folder))\ntotal("results")', ['results/']],
-  ['class A:\n  def __init__(self, d):\n    self.d = d\n  def f(self):\n    walk(self.d)\nA("results")', ['results/']],
-  ['try:\n  load("results/r.json")\nexcept OSError:\n  save("results/r.json")', ['results/']],
-  ['os.system("cat data/a.txt > results/r.json")', ['data/']],
+  ['r.setdefault("data", [])\nf.create_dataset("data", x)\nadd_parser("data")', []],
   ['"""Reads data/a.txt."""\ndata = results = x["data"]  # see data/\nprint("results")', []],
   ['os.makedirs("results", exist_ok=True)\nopen(f"results/{n}.json", "w")', []],
   ['if not os.path.exists("./results"):\n  os.makedirs("./results")\nnp.save(f"./results/{n}", x)', []],
@@ -63,9 +57,13 @@ it.each([
 
 it.each([
   [['a.py', '--out', 'results'], {}, []],
-  [['a.py', 'results'], {}, ['results/']],
+  [['wc', 'results'], {}, ['results/']],
+  [['make'], { '.gitignore': 'Makefile', Makefile: '' }, ['Makefile']],
+  [['a.py'], { 'a.py': 'imread(p)\ncv2.imread(p)\np = "data"\nout = "results"' }, ['data/']],
+  [['Rscript', 'a.R'], { 'a.R': 'x["data"]\nwrite.csv(f(x), file.path("results", n))' }, []],
+  [['Rscript', 'a.R'], { 'a.R': 'out <- "results"\nlist.files(out)' }, ['results/']],
   [['sh', 'a.sh'], { 'a.sh': '[ -d results ] || mkdir results\ncat data/* > results/r.json' }, ['data/']],
-  [['a.py', 'c.yaml'], { 'c.yaml': 'data: x\ninput: data/a.txt\nlog_dir: results' }, ['data/']],
+  [['tool', 'c.yaml'], { 'c.yaml': 'data: x\ninput: data/a.txt\nlog_dir: results' }, ['data/']],
   [['a.py'], { 'a.py': '# then run plot', 'plot.py': 'glob("results/*")', Makefile: 'a: data/a.txt' }, []],
   [['a.py'], { 'a.py': 'from lib import plot', 'lib/plot.py': 'glob("results/*")' }, ['results/']],
   [['sh', '-e', 'tool'], { tool: 'cat data/* | wc -l' }, ['data/']],
@@ -77,7 +75,7 @@ it.each([
 });
 
 it('refuses ignored files beside sent ones, an ignored module, and credentials', async () => {
-  const code = 'import local\nlistdir("in")\nexists("credentials.json")\nglob("*.npy")\nsavefig(f"{n}.png")';
+  const code = 'import local\nlistdir("in")\nopen("credentials.json")\nglob("*.npy")\nsavefig(f"{n}.png")';
   const files = ['in/a', 'in/b.csv', 'local.py', 'credentials.json', 'a.png', ...[1, 2, 3, 4].map((n) => `${n}.npy`)];
   const all = Object.fromEntries(files.map((path) => [path, '']));
   const names = await refused({ ...all, 'a.py': code, '.gitignore': '*.csv\n*.npy\n*.png\nlocal.py' });
@@ -87,8 +85,6 @@ it('refuses ignored files beside sent ones, an ignored module, and credentials',
 it.each([
   ['os.environ.get("LR", 1)', true],
   ['"LR" in os.environ', true],
-  ['from os import environ as e\ne.get("LR")', true],
-  ['def setting(name): return os.getenv(name)\nsetting("LR")', true],
   ['os.environ["LR"] = "1"', false],
   ['# os.getenv("LR")', false],
   ['def f(lr, keys): return [os.environ.get(key) for key in keys]', false],
@@ -116,6 +112,42 @@ it.each([
   expect(await refused({ 'a.py': code, '.env': 'SEED=7' }, { fields })).toEqual(names);
 });
 
+it.each([
+  'PRIVATE_KEY="-----BEGIN\nSecretTailAbc123==\n-----END"\nLR=0.1 # see https://x.org/a?b',
+  'PRIVATE_KEY=-----BEGIN\nSecretLine\nSecretTailAbc123==\n-----END\nLR=0.1',
+])('shows no part of a value of the .env %j', async (text) => {
+  const { refusals } = await planIn(folderWith({ 'a.py': 'load_dotenv()', '.env': text }));
+  expect(refusals).toMatchObject([
+    {
+      text: expect.stringMatching(/It sets PRIVATE_KEY, LR.$/),
+      commands: [['synkti', 'secrets', 'set', 'PRIVATE_KEY']],
+    },
+  ]);
+});
+
+it.each([
+  [{ env: { API_TOKEN: 'long-enough' } }, ['secret:API_TOKEN']],
+  [{ env: { API_TOKEN: 'short', MODE: 'long-enough' } }, []],
+  [{ env: { API_TOKEN: 'long-enough' }, without: 'secret:API_TOKEN' }, []],
+])('with %j, refuses %j', async (fields, names) => {
+  expect(await refused({}, { fields })).toEqual(names);
+});
+
+it.each([
+  ['env.sh', 'export API_TOKEN=a1b2c3d4_e5', true],
+  ['terraform.tfvars', 'db_password = "a1b2c3d4"', true],
+  ['env.sh', 'export API_TOKEN=$(cat file)\nHF_TOKEN=your_token_here\nPASSWORD=short', false],
+  ['main.tf', 'password = var.db_password', false],
+])('tells whether %s with %j needs a decision', async (path, text, isAsked) => {
+  const said = await refused({ [path]: text }).catch(String);
+  expect(said).toEqual(isAsked ? expect.stringContaining(`!/${path}`) : []);
+});
+
+it('takes the folder of --resume-from for output', async () => {
+  const fields = { checkpoint: { resumeFrom: 'results/*/a', resumeArgs: ['{}'] } };
+  expect(await refused({ ...IGNORED, 'a.py': 'glob("results/*")' }, { fields })).toEqual([]);
+});
+
 it('needs only one refusal, whichever way the user takes', async () => {
   inShell({ CORPUS: 'texts', API_TOKEN: 'sesame' });
   const root = folderWith({
@@ -129,7 +161,7 @@ it('needs only one refusal, whichever way the user takes', async () => {
     's/a.py': 'load_dotenv(); open("local.yaml"); glob("../data/*"); listdir(getenv("CORPUS")); getenv("API_TOKEN")',
   });
   const { plan, advice, refusals, names } = await planIn(root, { inside: 's' });
-  expect(names.toSorted()).toEqual(['../.env', '../data/*', 'API_TOKEN', 'CORPUS', 'local.yaml', 'texts/', 'weights/']);
+  expect(names.toSorted()).toEqual(['../.env', '../data', 'API_TOKEN', 'CORPUS', 'local.yaml', 'texts/', 'weights/']);
   expect((await planIn(root, { inside: 's', fields: goingWithout(refusals, plan) })).names).toEqual([]);
   const { project, data } = joinChanges(refusals) ?? {};
   const fields = { project, data, env: { CORPUS: 'texts' }, secrets: { API_TOKEN: null } };
@@ -144,7 +176,8 @@ it('needs only one refusal, whichever way the user takes', async () => {
 it('refuses an absolute path only for AWS', async () => {
   const other = folderWith({ a: '' });
   const files = { 'a.py': `glob("${other}/*")` };
-  expect([await refused(files), await refused(files, { isLocal: false })]).toEqual([[], [`${other}/*`]]);
+  expect([await refused(files), await refused(files, { isLocal: false })]).toEqual([[], [other]]);
+  expect(await refused(files, { isLocal: false, fields: { without: [`${other}/*`] } })).toEqual([]);
 });
 
 it.each([

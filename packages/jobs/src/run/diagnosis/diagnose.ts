@@ -33,7 +33,7 @@ import {
   takesPackages,
   USE_ACTIVE,
 } from './rule.ts';
-import { checkFilesAbove, checkStoredPaths } from './unsent.ts';
+import { checkFilesAbove, checkStoredPaths, checkUnsentCredentials } from './unsent.ts';
 
 /** Matches the errors of boto3, the AWS CLI, s3fs, and pyarrow about missing credentials or permissions. */
 const NO_AWS_ACCESS =
@@ -110,7 +110,7 @@ interface AdviceTopic {
  * does, so the more certain ones come first.
  */
 const ADVICE_TOPICS: Readonly<Record<string, AdviceTopic>> = {
-  inputs: { before: [({ leftOut }) => certainRefusals(leftOut), checkNativeVariables] },
+  inputs: { before: [checkUnsentCredentials, ({ leftOut }) => certainRefusals(leftOut), checkNativeVariables] },
   checkpoints: { before: [checkUnsentCheckpoint, checkUnmarkedSaves, ({ draft }) => layerAdvice(draft.results)] },
   arguments: { before: [checkLateFlags, checkUnreplacedBraces, checkUnreadSweepValues, checkErasedLog] },
   unfetchedFiles: { before: [checkEmptySubmodules, checkLfsPointers], after: explainEmptySubmodule },

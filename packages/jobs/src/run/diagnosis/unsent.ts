@@ -1,11 +1,32 @@
 /** Advice before a run on the files that a program may read, but that the task will not have. */
 import { join } from 'node:path';
+import { hasPrivateName } from '@synkti/core/text/credentials';
 import { several } from '@synkti/core/text/format';
+import { shownPath } from '../../tasks/upload/scan.ts';
 import { followImports } from '../dependencies/imports.ts';
-import { isPython } from '../inputs/mentions.ts';
+import { isPython, observesPython } from '../inputs/mentions.ts';
 import { outerFolders, outerRoot } from '../surroundings.ts';
+import { isWaived } from '../waivers.ts';
 import { installedModuleTest, moduleIn } from './modules.ts';
 import type { PreflightCheck } from './rule.ts';
+
+/** Names the files that are not sent because they can hold credentials, unless the task will observe a use of them. */
+export const checkUnsentCredentials: PreflightCheck = ({ project: { scan }, wanted, sources, draft }) => {
+  const paths = [
+    ...scan.withReason('credentials'),
+    ...scan.withReason('git-rule').filter(({ path }) => hasPrivateName(path)),
+  ]
+    .map(shownPath)
+    .filter((path) => ![...draft.inputs.dataPlaces, ...wanted.without].some((one) => isWaived([one], path)));
+  const isObserved =
+    observesPython(draft) && (sources.some(isPython) || /^python/.test(draft.program.command[0] ?? ''));
+  if (paths.length === 0 || isObserved) return null;
+  return {
+    text: `these files are not sent, because they can hold credentials: ${several(paths, 20)}.`,
+    fix: `To pass a credential, use --secret NAME. To send a file, add a line such as !/${paths[0]} to .synktiignore.`,
+    isRepeated: true,
+  };
+};
 
 const PARENT_REFERENCE = /(^|["'\s=/])\.\.(\/|["'])/;
 

@@ -9,7 +9,9 @@ import { type Advice, firstEntries } from '@synkti/client/terminal';
 import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
 import { hasPrivateName } from '@synkti/core/text/credentials';
 import { MIB } from '@synkti/core/units';
+import { isBuildFolder, NO_INPUT } from '../../tasks/upload/ignored-inputs.ts';
 import { LIKELY_INPUT } from '../../tasks/upload/input-advice.ts';
+import type { ScanEntry } from '../../tasks/upload/scan.ts';
 import { readTextOrEmpty } from '../dependencies/environment.ts';
 import type { Draft } from '../stages/draft.ts';
 import { outerFolders, outerRoot } from '../surroundings.ts';
@@ -44,6 +46,13 @@ const NATIVE_READER =
 const OUTPUT_NAME = /(^|[^a-z])(out(put)?|result|log|run|save|checkpoint|ckpt|cache|tmp|plot|fig)|\.(png|pdf|svg)$/i;
 /** The task learns this many names inside the paths that are left out. Beyond them, each name in such a folder counts. */
 const MAX_INNER_NAMES = 5_000;
+
+/** A few files stand for a whole data set. */
+const MAX_SAMPLES = 200;
+
+/** Tools look for hidden entries and build folders, so those count only if the project's own code opens them. */
+const isInput = (entry: ScanEntry): boolean =>
+  hasPrivateName(entry.path) || !(NO_INPUT.test(entry.path) || isBuildFolder(entry));
 
 /** Judges a path by the texts that name it. */
 function judge(
@@ -121,17 +130,18 @@ function findOutside(
     };
   };
   const places = Map.groupBy(
-    own.filter(({ use }) => use !== 'key'),
+    own.filter(({ use, text }) => use !== 'key' && !isWaived(draft.inputs.options.without, text)),
     (one) => files.placeOutside(draft, one),
   );
   const outside = [...places].flatMap(([place, all]) =>
     place === undefined ? [] : { ...outsideAt(place, all[0]?.text ?? '', ''), ...judge(place, all, hasNativeReader) },
   );
+  const waived = draft.inputs.options.without.map((one) => join(current, files.fixedPart(one)));
   // Code can also reach the rest of its repository without a literal, as in `Path(__file__).parents[1]`.
   const above = (outerRoot(project) === undefined ? [] : outerFolders(project)).flatMap((folder) =>
     firstEntries(folder, MAX_INNER_NAMES / 10).flatMap(({ name }) => {
       const place = join(folder, name);
-      return name.startsWith('.') || isAtOrBelow(project.root, place) || places.has(place)
+      return name.startsWith('.') || waived.includes(place) || isAtOrBelow(project.root, place) || places.has(place)
         ? []
         : outsideAt(place, '..', 'own ', { left: 0 });
     }),
@@ -194,35 +204,21 @@ export function findLeftOut(draft: Draft, sources: readonly Source[], unfitting:
       : [];
   });
 
-  const groups = files.groupEntries(
-    draft,
-    entries.filter(({ path }) => !DOTENV_FILE.test(path) && isOpen(path)),
-  );
-  const inside = [...groups].map(([path, all]): LeftOut => {
-    const isHidden = /(^|\/)\.[^/]+\/?$/.test(path) && !hasPrivateName(path);
-    const verdict = judge(
-      path,
-      [...new Set(all.slice(0, 200).flatMap(mentionsOf))].filter((one) => one.isObserved || !isHidden),
-      hasNativeReader,
-    );
+  const open = entries.filter(({ path }) => !DOTENV_FILE.test(path) && isOpen(path));
+  const inside = [...files.groupEntries(project, open, texts)].map(([path, all]): LeftOut => {
+    const named = new Set(all.filter(isInput).slice(0, MAX_SAMPLES).flatMap(mentionsOf));
+    const verdict = judge(path, [...named], hasNativeReader);
     const [needed] = all.flatMap((entry) => fileThatNeeds(draft, sources, entry) ?? []);
+    const namesOf = (one: ScanEntry): string[] =>
+      namesAt(one.path, one.source, isInput(one) ? room : { left: 0 }, isInput(one) ? '' : 'own ', one.kind !== 'file');
     return {
       ...verdict,
       reader: needed ?? verdict.reader,
-      names: all.flatMap((one) =>
-        namesAt(
-          one.path,
-          one.source,
-          isHidden ? { left: 0 } : room,
-          /(^|\/)\.[^/]+$/.test(one.path) && !hasPrivateName(one.path) ? 'own ' : '',
-          one.kind !== 'file',
-        ),
-      ),
+      names: all.flatMap(namesOf),
       without: project.fromDirectory(path),
       refusal: (start) => all[0] && files.refusalInside(draft, path, all[0], start),
     };
   });
-
   const outside = findOutside(draft, own, hasNativeReader, room);
   return [...settings, ...inside, ...outside, ...variables].filter(
     ({ without }) => !isWaived(options.without, without),

@@ -5,10 +5,10 @@ import { dirname, isAbsolute, join, posix, relative, resolve } from 'node:path';
 import { type Advice, firstEntries } from '@synkti/client/terminal';
 import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
 import { hasPrivateName } from '@synkti/core/text/credentials';
-import { isBuildFolder } from '../../tasks/upload/ignored-inputs.ts';
 import { groupFinder, LIKELY_INPUT } from '../../tasks/upload/input-advice.ts';
 import { type ScanEntry, type ScanReason, shownPath } from '../../tasks/upload/scan.ts';
 import { dataWithPaths } from '../diagnosis/paths.ts';
+import type { Project } from '../project.ts';
 import type { Draft } from '../stages/draft.ts';
 import { outerFolderContaining } from '../surroundings.ts';
 import { textsAt } from '../tables.ts';
@@ -48,7 +48,6 @@ export function undecidedEntries(
         entry.reason in CAUSES &&
         (entry.reason !== 'excluded' || entry.isOtherCase) &&
         !OF_TOOL.test(entry.path) &&
-        !isBuildFolder(entry) &&
         // A user who names a part of a folder as data or as output has decided on that folder.
         ![...own, ...dataPlaces].some((top) => isAtOrBelow(entry.path, top) || isAtOrBelow(top, entry.path)),
     );
@@ -98,18 +97,22 @@ export function mentionFinder(
     );
 }
 
-/** Groups entries under the paths that messages name: a folder with nothing else to send, or many files of one kind. */
-export function groupEntries({ inputs: { project } }: Draft, entries: readonly ScanEntry[]): Map<string, ScanEntry[]> {
+/**
+ * Groups entries under the paths that messages name: a folder with nothing else to send, or many files of one kind.
+ * @param named the files with these names stay apart from others of their kind
+ */
+export function groupEntries(project: Project, entries: readonly ScanEntry[], named: ReadonlySet<string>) {
   const groupOf = groupFinder(project.scan);
   const own = (one: ScanEntry): string => (hasPrivateName(one.path) ? one.path : groupOf(shownPath(one)));
-  const together = (path: string): string =>
-    posix.join(
-      posix.dirname(path),
-      /\/$|(^|\/)\.?[^./]*$/.test(path) || hasPrivateName(path) ? posix.basename(path) : `*${posix.extname(path)}`,
-    );
-  const siblings = Map.groupBy(new Set(entries.map(own)), together);
-  const isMany = (path: string): boolean => (siblings.get(together(path))?.length ?? 0) > MAX_SIBLINGS;
-  return Map.groupBy(entries, (one) => (isMany(own(one)) ? together(own(one)) : own(one)));
+  const kindOf = (path: string): string => {
+    const { dir, base, ext } = posix.parse(path);
+    return ext === '' || named.has(base) || hasPrivateName(path) ? path : posix.join(dir, `*${ext}`);
+  };
+  const siblings = Map.groupBy(new Set(entries.map(own)), kindOf);
+  return Map.groupBy(entries, (one) => {
+    const kind = kindOf(own(one));
+    return (siblings.get(kind)?.length ?? 0) > MAX_SIBLINGS ? kind.replace(/\/\*[^/]*$/, '/') : own(one);
+  });
 }
 
 /** Returns the refusal of a group of entries. @param start the words before the path, such as "train.py uses" */

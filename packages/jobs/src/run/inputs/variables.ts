@@ -45,13 +45,12 @@ export function readerFinder(draft: Draft, sources: readonly Source[], mentions:
     const add = (name: string): unknown => names.has(name) || names.set(name, path);
     // A script that sets a variable before its first use does not depend on the shell.
     const isOwn = (name: string): boolean =>
-      new RegExp(`^(export |for |read |process\\.env\\.)?${name}( *:?=| in |$)(?!.*\\b${name}\\b)`).test(
+      new RegExp(`^(export |for |read |process\\.env\\.)?${name}( *:?=| in |(?<=read \\w+)$)(?!.*\\b${name}\\b)`).test(
         new RegExp(`^.*\\b${name}\\b.*`, 'm').exec(text)?.[0] ?? '',
       );
-    for (const [, bare, quoted, list] of (isSeen(source)
-      ? (text.match(/^[ \t]*!.*/gm) ?? []).join('\n')
-      : text
-    ).matchAll(NAMED_READ))
+    const usesShell = /^[ \t]*!|\b(system|popen)\(|shell *= *True|["'](ba)?sh["']/m.test(text);
+    const unseen = isSeen(source) ? (text.match(/\$\{?\w+/g) ?? []).filter(() => usesShell).join(' ') : text;
+    for (const [, bare, quoted, list] of unseen.matchAll(NAMED_READ))
       for (const name of (bare ?? quoted ?? list)?.match(/\w+/g) ?? [])
         if (name in process.env && !isOwn(name)) add(name);
     if (takesAny) text.match(/(?<=["'])[A-Z][A-Z\d_]+(?=["'](?!\]\s*=[^=]|\s*:))/g)?.forEach(add);
