@@ -77,9 +77,8 @@ const SETTING = /(\w+)[ \t]*=[ \t]*["']?([^\s"'$][^\r\n"']*)/g;
 /** Scripts and the files of Terraform are code, so only a literal that is clearly a credential counts. */
 const CODE_FILE = /\.(tf|tfvars(\.json)?|sh|bash|zsh)$/;
 const LITERAL = /(\w+)"?[ \t]*(?:=|(?<="):)[ \t]*(?:"([^"$`\r\n]{8,})"|'([^'\r\n]{8,})'|([^\s"'$`;(]{8,})(?![^\s;]))/g;
-/** Matches a placeholder of a template, and a reference of Terraform. */
-const NO_VALUE =
-  /your|xxx|change.?me|example|placeholder|^<|\.\.\.|^(var|local|data|module|each|[a-z]+_\w+)\.[a-z]|^[~.]+\//i;
+/** Matches a placeholder of a template, and a path. */
+const NO_VALUE = /your|xxx|change.?me|example|placeholder|^<|\.\.\.|^[~.]+\//i;
 /** A file that consists of one word is a credential if that word starts like a token, or if the file's name says so. */
 const MAX_WORD_BYTES = 512;
 const KNOWN_TOKEN = /^(gh[pousr]_|github_pat_|glpat-|hf_|sk-|xox\w-|A[KS]IA)[\w-]{12}/;
@@ -112,9 +111,10 @@ export function holdsCredentials({ paths, bytes, read }: UploadedFile): boolean 
   return paths.some((path) => hasPrivateContent(path, text));
 }
 
-const hasLiteralCredential = (text: string): boolean =>
+/** @param isShell in Terraform, a value without quotes is a reference */
+const hasLiteralCredential = (text: string, isShell: boolean): boolean =>
   [...text.matchAll(LITERAL)].some(([, name = '', ...forms]) => {
-    const value = forms.join('');
+    const value = forms.slice(0, isShell ? 3 : 2).join('');
     return !NO_VALUE.test(value) && (isSecretVariable(name, value) || KNOWN_TOKEN.test(value) || hasPassword(value));
   });
 
@@ -129,7 +129,10 @@ export function mayHoldCredentials(file: UploadedFile): boolean {
   if (
     paths.some((path) => CODE_FILE.test(path)) &&
     file.bytes <= MAX_KEY_FILE_BYTES &&
-    hasLiteralCredential(file.read())
+    hasLiteralCredential(
+      file.read(),
+      paths.some((path) => path.endsWith('sh')),
+    )
   )
     return true;
   const word = file.bytes > MAX_WORD_BYTES ? undefined : /^(\S{8,})\s*$/.exec(file.read())?.[1];

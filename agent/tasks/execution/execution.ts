@@ -268,7 +268,12 @@ export class Execution {
     this.#inputs.release();
     const usage = this.#monitor?.usage;
     const hasOtherFiles = this.#monitor !== null && (await this.#workFolder.mayHaveOtherFiles(wasStopped));
-    const more = { ...(usage && { usage }), ...(hasOtherFiles && { hasOtherFiles }) };
+    const isInLog = exit.cause === 'missing input' && output.tail.includes(exit.problem ?? '');
+    const more = {
+      ...(isInLog && { problem: null }),
+      ...(usage && { usage }),
+      ...(hasOtherFiles && { hasOtherFiles }),
+    };
     onEvent({ type: 'task-ended', task: this.#task, fencingToken, ...exit, ...output, ...more });
   }
 

@@ -117,7 +117,7 @@ def miss_variable(name: str) -> None:
     caller, functions = find_caller()
     if any(one.endswith("abc.pop") for one in functions):
         variables.pop(name, None)
-    elif caller is not None:
+    elif caller is not None and variables.get(name) != "waived":
         library = str(caller.f_globals.get("__name__")).partition(".")[0]
         # The standard library has variables of its own, which it reads wherever it is used.
         is_direct = all(
@@ -347,7 +347,7 @@ def start() -> None:
     for kind, name in records:
         if kind == "calls":
             report = lambda *_: None  # noqa: E731
-        elif kind in ("variable", "named", "noted"):
+        elif kind in ("variable", "named", "waived"):
             variables[name] = kind
         else:
             is_inside = not name.startswith(("../", "~/", "/"))

@@ -46,7 +46,7 @@ def _missed_variable(name: str) -> str | None:
     return (
         f"The call reads the environment variable {name}, which is set here but not on the node.\n"
         f"To send it, create the Executor with env={{{name!r}: os.environ[{name!r}]}}, or use the secrets option for a credential.\n"
-        f"To go without it, call os.environ.pop({name!r}) first."
+        f"To go without it, create the Executor with without=[{name!r}]."
     )
 
 

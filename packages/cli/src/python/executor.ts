@@ -173,11 +173,12 @@ export const EXECUTOR_METHODS = {
     };
   },
 
-  /** Returns the names of those of the caller's variables whose values no call may contain. */
-  async findCredentials(_: Context, { variables }: { readonly variables: Record<string, string> }): Promise<string[]> {
-    return Object.entries(variables).flatMap(([name, value]) =>
-      isProtectedValue(name, value) && !existsSync(value) ? name : [],
+  /** Returns the names of the variables whose values no call may contain, each with the command that stores it. */
+  async findCredentials({ suggest }: Context, { variables }: { readonly variables: Record<string, string> }) {
+    const found = Object.entries(variables).filter(
+      ([name, value]) => isProtectedValue(name, value) && !existsSync(value),
     );
+    return found.map(([name]) => [name, suggest(`synkti secrets set ${name}`)]);
   },
 
   async submitWave(context: Context, { spool, indexes, paths }: Wave): Promise<void> {

@@ -154,7 +154,7 @@ it.each([
   ['node a.js', { 'a.js': "require('./lib')", 'lib/index.js': HANDLER }, '.', undefined],
   ['npm start', { 'a.js': '', 'b.rb': 'trap("USR1")', 'c.php': '' }, '.', ['node', 'php']],
   ['ruby -e 1', {}, '.', ['ruby']],
-  ['node a.js', { 'a.js': `const help = "reads /*.csv";\n${HANDLER}\n/* end */` }, '.', ['ruby', 'php']],
+  ['node a.js', { 'a.js': `const help = "reads /*.csv";\n${HANDLER}\n/* end */` }, '.', undefined],
   ['node a.js', { 'a.js': 'f(); // not SIGUSR1\n/* SIGUSR1 */' }, '.', ['node']],
   ['npx tool', {}, '.', undefined],
   ['npx tool', {}, undefined, ['node', 'ruby', 'php']],

@@ -134,7 +134,7 @@ it.each([
 });
 
 it.each([
-  ['env.sh', 'export API_TOKEN=a1b2c3d4_e5', true],
+  ['env.sh', 'export API_TOKEN=a1b2_c3.d4e5', true],
   ['terraform.tfvars', 'db_password = "a1b2c3d4"', true],
   ['env.sh', 'export API_TOKEN=$(cat file)\nHF_TOKEN=your_token_here\nPASSWORD=short', false],
   ['main.tf', 'password = var.db_password', false],

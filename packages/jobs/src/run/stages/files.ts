@@ -22,7 +22,8 @@ export function addedFiles(draft: Draft, leftOut: readonly LeftOut[]): ZipEntry[
   ];
   const start = { command: program.command, createdFolders, swept, given, git: inputs.options.git };
   // An Executor fails a single call, and not the task.
-  const mode = inputs.given.output === CALL_OUTCOMES ? ['calls:'] : [];
+  const mode =
+    inputs.given.output === CALL_OUTCOMES ? ['calls:', ...inputs.options.without.map((name) => `waived:${name}`)] : [];
   const files: FileContents = {
     ...inFolder(OWN_FOLDER, {
       ...packages.files,
