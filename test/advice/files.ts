@@ -4,6 +4,10 @@ import { COMMIT, program, pyproject, type Scenario, SIX, type Trials } from './s
 const reading = (path: string): string => program(`result = open(${path}).read()`);
 /** The checks before a run can't see this path. */
 const hidden = (path: string): string => `bytes.fromhex("${Buffer.from(path).toString('hex')}").decode()`;
+const hiddenInShell = (text: string): string => `$(echo ${btoa(text)} | base64 -d)`;
+/** The task does not observe what another program reads. */
+const byShell = (line: string): string =>
+  program(`import subprocess\nresult = subprocess.check_output('${line}', shell=True)`);
 const IN_SUB = { prepare: COMMIT, shell: 'cd sub' };
 const COMMIT_ID = program(
   'import subprocess\nresult = subprocess.check_output(["git", "rev-parse", "HEAD"], stderr=2)',
@@ -54,19 +58,21 @@ export const FILES = {
   ],
   'send-files-above': [
     {
-      files: { 'sub/main.py': program('import glob\nresult = glob.glob(".." + "/*.csv")'), 'rows.csv': '' },
+      files: {
+        'sub/main.py': program('import sys\nsys.path.append("..")\nimport own\nresult = own.N'),
+        'own.py': 'N = 7',
+      },
       ...IN_SUB,
     },
   ],
   'send-argument-above': [
     {
-      files: { 'sub/main.py': reading('__import__("sys").argv[1]'), n: '7' },
+      files: { 'sub/main.py': reading('"../n"'), n: '7' },
       shell: 'cd sub',
-      plain: 'python3 main.py ../n',
-      command: 'synkti run --local --dry-run main.py ../n',
+      command: 'synkti run --local --dry-run main.py',
     },
   ],
-  'send-missing-above': [{ files: { 'sub/main.py': reading(hidden('../n')), n: '7' }, ...IN_SUB }],
+  'send-missing-above': [{ files: { 'sub/main.py': reading(hidden('../n')), n: '7' }, shell: 'cd sub' }],
   'send-ignored-input': [
     {
       files: { 'main.py': program('import glob\nresult = glob.glob("data/*")'), '.gitignore': 'data/', 'data/n': '7' },
@@ -77,15 +83,19 @@ export const FILES = {
       files: { 'main.py': reading('".env"'), '.gitignore': '.env', '.env': 'SEED=7' },
     },
   ],
-  'send-missing-input': [{ files: { 'main.py': reading(hidden('big/n')), '.gitignore': 'big/', 'big/n': '7' } }],
-  'send-likely-input': [
+  'send-missing-input': [
+    { files: { 'main.py': byShell(`cat ${hiddenInShell('big/n')}`), '.gitignore': 'big/', 'big/n': '7' } },
+  ],
+  'answer-miss': [
     {
       files: {
-        'main.py': program(`import glob\nresult = glob.glob(${hidden('data/*')})[0]  # data`),
+        'main.py': program(`import glob\nresult = glob.glob(${hidden('data/*')})`),
         '.gitignore': 'data/',
         'data/n': '7',
       },
     },
+    { files: { 'main.py': variable(hidden('SEED')) }, shell: 'export SEED=7' },
+    { files: { 'sub/main.py': reading(hidden('../big/n')), '.gitignore': 'big/', 'big/n': '7' }, ...IN_SUB },
   ],
   'send-only-inputs': [
     {
@@ -127,7 +137,12 @@ export const FILES = {
   'pass-variables': [
     { files: { 'main.py': program('import os\nresult = os.getenv("SEED")') }, shell: "export SEED='a $b'" },
   ],
-  'pass-missing-variable': [{ files: { 'main.py': variable(hidden('SEED')) }, shell: 'export SEED=7' }],
+  'pass-missing-variable': [
+    {
+      files: { 'main.py': byShell(`eval "set -u; echo \\\\$${hiddenInShell('MY_SEED')}"`) },
+      shell: 'export MY_SEED=7',
+    },
+  ],
   'pass-secret': [
     {
       files: { 'main.py': program('import os\nresult = os.getenv("OTHER_TOKEN")') },
@@ -160,13 +175,12 @@ export const FILES = {
       result: 'cat synkti-results/braces/0/words',
     },
   ],
-  'store-secret': [
+  'secret-for-env': [
     {
-      files: { 'main.py': variable(hidden('API_TOKEN')) },
-      shell: 'export API_TOKEN=sesame; exec < <(printf sesame)',
-      command: 'synkti run --local main.py < /dev/null',
-      pastes: /secrets set/,
-      result: 'synkti run --local --secret API_TOKEN main.py < /dev/null',
+      files: { 'main.py': variable('"API_TOKEN"') },
+      shell: 'export API_TOKEN=open-sesame; exec < <(printf open-sesame)',
+      command: 'synkti run --local --env API_TOKEN main.py < /dev/null',
+      pastes: /secrets set|^synkti run .*--secret/,
     },
   ],
   'pass-time-zone': [{ file: 'test/edit-loop/advice.long.test.ts', title: 'passes the time zone' }],

@@ -110,6 +110,13 @@ export const PACKAGES = {
     },
   ],
   'add-imports': [{ files: { 'main.py': SIX }, plain: 'uv run -q --no-project --with six main.py' }],
+  'add-listed-beside': [
+    {
+      files: { 'src/main.py': SIX, 'src/requirements.txt': 'six==1.15.0', 'requirements.txt': 'idna' },
+      plain: 'uv run -q --no-project --with-requirements src/requirements.txt src/main.py',
+      command: 'synkti run --local src/main.py',
+    },
+  ],
   'add-module': [
     { files: { 'main.py': HIDDEN_SIX }, plain: 'uv run -q --no-project --with six main.py' },
     // With --active, the task would lose idna.

@@ -21,6 +21,9 @@ function suggestedCommands(said: string, remedy: string, { pastes }: Scenario): 
   const rest = said.slice(said.lastIndexOf(`remedy ${remedy}\n`));
   const blocks = [...rest.matchAll(/:\n((?: {2,4}[a-z(].*\n)+)/g)].map(([, block = '']) => block.trim().split(/\n +/));
   if (pastes !== undefined) return [...new Set(blocks.flat().filter((line) => pastes.test(line)))];
+  // A refusal ends with the command that goes without the inputs.
+  const likely = /To (?:send|fix) all .*:\n +(synkti run .*)/.exec(rest)?.[1];
+  if (likely !== undefined) return [likely];
   return blocks.findLast(([line]) => line?.startsWith('synkti run')) ?? blocks[0] ?? [];
 }
 

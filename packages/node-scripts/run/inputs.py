@@ -32,10 +32,12 @@ SEARCHES = r"^(_frozen_)?importlib|^(glob|pkgutil|linecache|site|zipimport)\.|^p
 variables: dict[str, str] = {}
 paths: dict[str, str] = {}
 children: dict[str, list[str]] = {}
-# A path that has none of these names is not left out. This test is all that most opened files cost.
+# A path that has none of these names is not left out.
 top_names: set[str] = set()
 written: set[str] = set()
 busy: set[int] = set()
+clear_folders: tuple[str, ...] = ()
+opened = 0
 
 
 def stop(kind: str, name: str, frame: FrameType) -> None:
@@ -201,7 +203,12 @@ def check(given: Any, use: str) -> None:
     import re
 
     caller, functions = find_caller()
-    skipped = {"open": "rmtree|^linecache", "match": "^$", "list": f"{SEARCHES}|loggers", "test": f"{SEARCHES}|{PREPARES}"}
+    skipped = {
+        "open": "rmtree|^linecache",
+        "match": "^$",
+        "list": f"{SEARCHES}|loggers",
+        "test": f"{SEARCHES}|{PREPARES}",
+    }
     if any(re.search(skipped[use], one) for one in functions) or caller is None:
         return
     if "own" in paths[nearest] and (use == "list" or not is_own(caller)):
@@ -264,6 +271,26 @@ def on_write(given: Any) -> None:
     written.update(ancestors(os.path.realpath(os.fsdecode(given))))
 
 
+def on_open(path: Any, flags: int) -> None:
+    """Also learns folders without any path that is left out, so that a loop over their files costs less."""
+    global clear_folders
+    on_write(path) if flags & (os.O_WRONLY | os.O_CREAT) else on_path(path)
+    parts = os.fsdecode(path).split("/")
+    for folder in ("/".join(parts[:end]) + "/" for end in range(1, len(parts))):
+        real = os.path.realpath(folder)
+        if real != "/" and real not in children and not paths.keys() & ancestors(real):
+            clear_folders = (folder, *clear_folders[:7])
+            break
+
+
+def on_chdir(folder: Any) -> None:
+    """From there, a relative path need not have the name of the topmost folder that is left out."""
+    global clear_folders
+    on_path(folder)
+    clear_folders = ()
+    top_names.update(*(children[one] for one in paths if one in children))
+
+
 EVENTS: dict[str, Callable[..., object]] = {
     "os.listdir": on_listing,
     "os.scandir": on_listing,
@@ -276,8 +303,7 @@ EVENTS: dict[str, Callable[..., object]] = {
     "os.mkdir": lambda path, *_: on_write(path),
     "os.remove": lambda path, *_: forget(os.path.realpath(path)),
     "shutil.rmtree": lambda path, *_: forget(os.path.realpath(path)),
-    # From there, a relative path need not have the name of the topmost folder that is left out.
-    "os.chdir": lambda path: (on_path(path), top_names.update(*(children[one] for one in paths if one in children))),  # type: ignore[func-returns-value]
+    "os.chdir": on_chdir,
 }
 if sys.version_info < (3, 10):  # noqa: UP036
     EVENTS["glob.glob"] = lambda pattern, _: on_pattern(pattern)
@@ -295,11 +321,15 @@ def guarded(handler: Callable[..., object], *arguments: Any) -> None:
             busy.discard(thread)
 
 
-def audit(event: str, arguments: Any, is_unrelated: Any = top_names.isdisjoint) -> None:
+def audit(event: str, arguments: Any) -> None:
+    global opened
     if event == "open":
         path = arguments[0]
-        if type(path) is not str or not is_unrelated(path.split("/")):
-            guarded(on_write if arguments[2] & (os.O_WRONLY | os.O_CREAT) else on_path, path)
+        if type(path) is str and path.startswith(clear_folders) and ".." not in path:
+            return
+        opened += 1
+        if type(path) is not str or opened % 100 == 0 or not top_names.isdisjoint(path.split("/")):
+            guarded(on_open, path, arguments[2])
     elif event in EVENTS:
         guarded(EVENTS[event], *arguments)
 

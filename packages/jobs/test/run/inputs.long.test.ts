@@ -57,6 +57,7 @@ it.each([
   ['subprocess.run(["cat", "data/a.txt"])', 'task: data/'],
   ['name = "a.db"\nsqlite3.connect(name)', 'task: a.db'],
   ['try: sqlite3.connect("sqlite:///a.db"[10:])\nexcept Exception: pass', 'task: a.db'],
+  ['glob.glob("*.db")', 'task: a.db'],
   ['os.listdir()', 'task: a.db'],
   ['exists(".cache/x")', 'task: .cache/'],
   ['import multiprocessing as m\nm.get_context("fork").Pool(1).map(exists, ["data"])', 'task: data/'],
@@ -130,6 +131,13 @@ it('observes an optional module, and a path above the project', async () => {
   expect(await outcome('(Path(__file__).resolve().parents[1] / "sets").exists()', around, { inside: 's' })).toBe(
     'task: ../sets',
   );
+});
+
+it('misses a path behind a folder that it has learned to skip, and names the files beside it', async () => {
+  const files = { '.gitignore': '*.bin', 'src/b': '', 'set/c': '', 'set/train.bin': '', 'set/val.bin': '' };
+  const plan = await planOf('for _ in range(200): open("src/b")\nopen("SRC/../SET/TRAIN.BIN".lower())', files);
+  const data = ['set/train.bin', 'set/val.bin'].map((path) => join(plan.project.root, path));
+  expect((await runPlanned(plan).advice())?.changes).toEqual({ data });
 });
 
 it('goes on with --without, and runs the sitecustomize of the project', async () => {

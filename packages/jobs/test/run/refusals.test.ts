@@ -79,7 +79,7 @@ it('refuses ignored files beside sent ones, an ignored module, and credentials',
   const files = ['in/a', 'in/b.csv', 'local.py', 'credentials.json', 'a.png', ...[1, 2, 3, 4].map((n) => `${n}.npy`)];
   const all = Object.fromEntries(files.map((path) => [path, '']));
   const names = await refused({ ...all, 'a.py': code, '.gitignore': '*.csv\n*.npy\n*.png\nlocal.py' });
-  expect(names).toEqual(['*.npy', 'credentials.json', 'in/b.csv', 'local.py']);
+  expect(names).toEqual(['credentials.json', 'in/b.csv', 'local.py']);
 });
 
 it.each([

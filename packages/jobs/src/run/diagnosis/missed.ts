@@ -18,7 +18,7 @@ export function explainMiss(failure: FailedRun): Advice | null {
   const data =
     miss.changes?.project && adviseOnPath(failure, resolve(project.root, project.directory, without))?.changes?.data;
   if (miss.remedy && data) miss = { ...miss, changes: { ...miss.changes, data } };
-  const all = [miss, ...possibleRefusals(leftOut).filter(({ refusal }) => refusal?.without !== without)];
+  const all = [miss, ...possibleRefusals(leftOut, without).filter(({ refusal }) => refusal?.without !== without)];
   const text = refusalsText(
     all,
     failure,

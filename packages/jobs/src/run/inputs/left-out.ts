@@ -9,7 +9,7 @@ import { type Advice, firstEntries } from '@synkti/client/terminal';
 import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
 import { hasPrivateName } from '@synkti/core/text/credentials';
 import { MIB } from '@synkti/core/units';
-import { isBuildFolder, NO_INPUT } from '../../tasks/upload/ignored-inputs.ts';
+import { isBuildFolder } from '../../tasks/upload/ignored-inputs.ts';
 import { LIKELY_INPUT } from '../../tasks/upload/input-advice.ts';
 import type { ScanEntry } from '../../tasks/upload/scan.ts';
 import { readTextOrEmpty } from '../dependencies/environment.ts';
@@ -52,7 +52,7 @@ const MAX_SAMPLES = 200;
 
 /** Tools look for hidden entries and build folders, so those count only if the project's own code opens them. */
 const isInput = (entry: ScanEntry): boolean =>
-  hasPrivateName(entry.path) || !(NO_INPUT.test(entry.path) || isBuildFolder(entry));
+  hasPrivateName(entry.path) || !(/(^|\/)\./.test(entry.path) || isBuildFolder(entry));
 
 /** Judges a path by the texts that name it. */
 function judge(
@@ -67,7 +67,7 @@ function judge(
   const isOutput = !isLikely && (write.length > 0 || OUTPUT_NAME.test(path));
   // If other code names it too, the program may write it first.
   const certain = read.find(
-    ({ isObserved, text }) => !isObserved || (other.length + write.length === 0 && !/^\*+\//.test(text)),
+    ({ isObserved, text }) => !isObserved || (other.length + write.length === 0 && !text.startsWith('*')),
   );
   const unseen = [...read, ...other].find(({ isObserved, text }) =>
     isObserved ? hasNativeReader && (isLikely || (!isOutput && /[./]/.test(text))) : isLikely || write.length === 0,
@@ -108,15 +108,15 @@ function furtherSources(
 }
 
 /** Returns the paths outside the project that the program names, and the other entries of a repository around it. */
-function findOutside(
-  draft: Draft,
-  own: readonly Mention[],
-  hasNativeReader: boolean,
-  room: { left: number },
-): LeftOut[] {
+function findOutside(draft: Draft, own: readonly Mention[], hasNativeReader: boolean): LeftOut[] {
   const { project } = draft.inputs;
   const current = join(project.root, project.directory);
-  const outsideAt = (place: string, written: string, prefix: string, left = room): LeftOut => {
+  const outsideAt = (
+    place: string,
+    written: string,
+    prefix: string,
+    left = { left: MAX_INNER_NAMES / 10 },
+  ): LeftOut => {
     const name = written.startsWith('/')
       ? place
       : written.startsWith('~')
@@ -188,9 +188,9 @@ export function findLeftOut(draft: Draft, sources: readonly Source[], unfitting:
     later.length === 0
       ? own
       : [...own, ...mentionsIn(draft, [...known, ...later]).filter(({ file }) => laterFiles.has(file))];
-  const mentionsOf = files.mentionFinder(draft, mentions);
+  const mentionsOf = files.mentionFinder(project, mentions);
   const hasNativeReader = sources.some(({ text }) => NATIVE_READER.test(text));
-  const room = { left: MAX_INNER_NAMES };
+  const share = Math.ceil(MAX_INNER_NAMES / (entries.filter(({ kind }) => kind !== 'file').length || 1));
   const isOpen = (path: string): boolean => !isWaived(options.without, project.fromDirectory(path));
 
   const dotenvs = new Map([
@@ -210,7 +210,13 @@ export function findLeftOut(draft: Draft, sources: readonly Source[], unfitting:
     const verdict = judge(path, [...named], hasNativeReader);
     const [needed] = all.flatMap((entry) => fileThatNeeds(draft, sources, entry) ?? []);
     const namesOf = (one: ScanEntry): string[] =>
-      namesAt(one.path, one.source, isInput(one) ? room : { left: 0 }, isInput(one) ? '' : 'own ', one.kind !== 'file');
+      namesAt(
+        one.path,
+        one.source,
+        { left: isInput(one) || texts.has(posix.basename(one.path)) ? share : 0 },
+        isInput(one) ? '' : 'own ',
+        one.kind !== 'file',
+      );
     return {
       ...verdict,
       reader: needed ?? verdict.reader,
@@ -219,7 +225,7 @@ export function findLeftOut(draft: Draft, sources: readonly Source[], unfitting:
       refusal: (start) => all[0] && files.refusalInside(draft, path, all[0], start),
     };
   });
-  const outside = findOutside(draft, own, hasNativeReader, room);
+  const outside = findOutside(draft, own, hasNativeReader);
   return [...settings, ...inside, ...outside, ...variables].filter(
     ({ without }) => !isWaived(options.without, without),
   );
@@ -235,13 +241,25 @@ function refusalOf(one: LeftOut, file: string, verb: string, isOutput = one.isOu
 export const certainRefusals = (all: readonly LeftOut[]): Advice[] =>
   all.flatMap((one) => (one.reader === undefined ? [] : refusalOf(one, one.reader, 'uses')));
 
-/** Returns what the program only names. That stops no run, but joins a message that does, so that one answer is enough. */
-export const possibleRefusals = (all: readonly LeftOut[]): Advice[] =>
-  all
+/**
+ * Returns what the program only names. That stops no run, but joins a message that does, so that one answer is enough.
+ * @param missed the inputs beside this path count too, unless they are in the program's own folder and of another kind
+ */
+export function possibleRefusals(all: readonly LeftOut[], missed = ''): Advice[] {
+  const { dir, ext } = posix.parse(missed);
+  const isBeside = ({ without, isOutput, names }: LeftOut): boolean =>
+    names[0]?.startsWith('path:') === true &&
+    !isOutput &&
+    posix.parse(without).dir === dir &&
+    (dir !== '' || (ext !== '' && without.endsWith(ext)));
+  return all
     .flatMap((one) =>
-      one.reader !== undefined || one.namedIn === undefined ? [] : refusalOf(one, one.namedIn, 'may use'),
+      one.reader === undefined && (one.namedIn !== undefined || isBeside(one))
+        ? refusalOf(one, one.namedIn ?? 'the program', 'may use')
+        : [],
     )
     .filter(({ changes, refusal }) => (changes && !changes.project) || refusal?.isLikelyOutput);
+}
 
 /** Returns the refusal for the miss at which node-scripts/run/inputs.py has stopped a task, if its log ends with one. */
 export function observedRefusal(all: readonly LeftOut[], tail: string): Advice | undefined {

@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, posix, relative, resolve } from 'node:path';
 import { type Advice, firstEntries } from '@synkti/client/terminal';
+import { ancestorsOf } from '@synkti/core/tasks/continuation/edits';
 import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
 import { hasPrivateName } from '@synkti/core/text/credentials';
 import { groupFinder, LIKELY_INPUT } from '../../tasks/upload/input-advice.ts';
@@ -56,45 +57,40 @@ export function undecidedEntries(
 /** A pattern that starts with a computed folder, as `{root}/data` does, can start anywhere. */
 const partsOf = (pattern: string): string[] => pattern.replace(/^((\*+|\.\.)?\/)+/, '').split('/');
 
-/** True if a pattern names an entry, something in it, or a folder around it that is listed or has nothing else. */
-function isNamed(
-  entry: ScanEntry,
-  { text, use, file, isObserved }: Mention,
-  directory: string,
-  isAlone: boolean,
-): boolean {
-  const [parts, names] = [partsOf(text), entry.path.split('/')];
-  const isSearch = !isObserved && text.startsWith('**/') && use === 'read';
-  if (isSearch)
-    return [{ name: posix.basename(entry.path) }, ...firstEntries(entry.source, 200)].some(({ name }) =>
-      matchesWildcard(name, posix.basename(text)),
-    );
-  if (!/\w/.test(parts[0] ?? '') || (parts[0]?.startsWith('*') && use !== 'read')) return false;
-  return [...names.keys()].some((at) => {
-    const [start, rest] = [names.slice(0, at).join('/') || '.', names.slice(at)];
-    const mayStart = [directory, posix.dirname(file), '.'].includes(start) || (!isObserved && /^\w.*\./.test(text));
-    if (!mayStart || !rest.every((name, index) => matchesWildcard(name, parts[index] ?? '*'))) return false;
-    if (parts.length < rest.length)
-      return isAlone || LIKELY_INPUT.test(text) || (use === 'read' && parts.length === rest.length - 1);
-    return existsSync(join(entry.source, fixedPart(parts.slice(rest.length).join('/')))) || entry.kind === 'link';
-  });
+/**
+ * True if a text names an entry, something in it, or a folder around it that is listed or has nothing else.
+ * @param start the folder of the project at which the text starts
+ */
+function names(entry: ScanEntry, { text, use }: Mention, start: string, isAlone: boolean): boolean {
+  const [parts, rest] = [partsOf(text), posix.relative(`/${start}`, `/${entry.path}`).split('/')];
+  if (!rest.every((name, index) => matchesWildcard(name, parts[index] ?? '*'))) return false;
+  if (parts.length < rest.length)
+    return isAlone || LIKELY_INPUT.test(text) || (use === 'read' && parts.length === rest.length - 1);
+  return entry.kind === 'link' || existsSync(join(entry.source, fixedPart(parts.slice(rest.length).join('/'))));
 }
 
 /** Returns a function that finds the mentions of an entry. */
-export function mentionFinder(
-  { inputs: { project } }: Draft,
-  mentions: readonly Mention[],
-): (entry: ScanEntry) => Mention[] {
+export function mentionFinder(project: Project, mentions: readonly Mention[]): (entry: ScanEntry) => Mention[] {
   const groupOf = groupFinder(project.scan);
-  const byStart = Map.groupBy(mentions, ({ text }) =>
-    /^\*\*|^[^/]*\*/.test(text) && partsOf(text)[0]?.includes('*') ? '*' : partsOf(text)[0],
-  );
-  const patterns = (byStart.get('*') ?? []).filter(({ use }) => use === 'read');
-  const started = (byStart.get('*') ?? []).filter(({ use, text }) => use !== 'read' && /^\w/.test(text));
-  return (entry) =>
-    [...new Set(entry.path.split('/').flatMap((name) => byStart.get(name) ?? [])), ...patterns, ...started].filter(
-      (one) => isNamed(entry, one, project.directory, groupOf(shownPath(entry)) !== shownPath(entry)),
-    );
+  // A text such as `*.csv` names files only in a call that reads.
+  const paths = mentions.filter(({ text, use }) => (use === 'read' ? /\w/ : /^[^*]/).test(partsOf(text)[0] ?? ''));
+  const byStart = Map.groupBy(paths, ({ text }) => partsOf(text)[0]?.replace(/.*\*.*/, '*'));
+  return (entry) => {
+    const isAlone = groupOf(shownPath(entry)) !== shownPath(entry);
+    return [...new Set([...entry.path.split('/'), '*'])]
+      .flatMap((name) => byStart.get(name) ?? [])
+      .flatMap((one): Mention | [] => {
+        const isAt = (start: string): boolean =>
+          isAtOrBelow(entry.path, start) || start === '.' ? names(entry, one, start, isAlone) : false;
+        if ([project.directory, posix.dirname(one.file), '.'].some(isAt)) return one;
+        // The program can compute the folder of a file, or search all folders.
+        const isSearch =
+          one.text.startsWith('**/') &&
+          firstEntries(entry.source, 200).some(({ name }) => matchesWildcard(name, posix.basename(one.text)));
+        const isElsewhere = /^(\*\*\/|(\*\/)?\w).*\./.test(one.text) && ancestorsOf(entry.path).some(isAt);
+        return isSearch || isElsewhere ? { ...one, use: one.isObserved && one.use === 'read' ? 'other' : one.use } : [];
+      });
+  };
 }
 
 /**
