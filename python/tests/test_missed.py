@@ -64,3 +64,43 @@ def test_a_chosen_time_zone_lets_calls_go_on(run):
             print(executor.submit(lambda: time.localtime(0).tm_hour).result())
     """
     assert run(script, TZ="EAST-3") == "0"
+
+
+def test_a_call_fails_for_an_ignored_file_that_it_would_go_without(run, project):
+    (project / ".gitignore").write_text("extra/")
+    (project / "extra").mkdir()
+    (project / "extra/a").touch()
+    script = """
+        import os, sys, synkti
+        with synkti.Executor(local=True, without=sys.argv[1:]) as executor:
+            future = executor.submit(lambda: (os.path.exists("extra/a"), os.getenv("FACTOR")))
+        print(future.exception() or future.result())
+    """
+    assert "uses extra/a, which exists here" in run(script)
+    assert run(None, "extra", "FACTOR", FACTOR="2") == "(False, None)"
+
+
+def test_a_call_with_the_value_of_a_credential_is_refused(run):
+    script = """
+        import os, sys, synkti
+        with synkti.Executor(local=True, without=sys.argv[1:]) as executor:
+            TOKEN = os.environ["API_TOKEN"] = "open-" + "sesame"
+            try: print(executor.submit(lambda: len(TOKEN)).result())
+            except synkti.UsageError as error: print(error)
+    """
+    refusal = run(script)
+    assert "synkti secrets set API_TOKEN --local" in refusal and "sesame" not in refusal
+    assert run(None, "secret:API_TOKEN") == "11"
+
+
+def test_only_a_call_that_relies_on_the_seed_of_the_initializer_fails(run):
+    script = """
+        import random, synkti
+        from random import seed
+        def own(): seed(1); return random.randrange(100)
+        for value in (0, None):
+            with synkti.Executor(1, local=True, initializer=lambda: random.seed(value)) as executor:
+                futures = [executor.submit(one) for one in (own, int, lambda: random.random() < 1)]
+            print([type(one.exception()).__name__ if one.exception() else one.result() for one in futures])
+    """
+    assert run(script) == "[17, 0, 'RuntimeError']\n[17, 0, True]"

@@ -14,7 +14,7 @@ DIFFERENT = {
     "A call reads an environment variable": (["set"], ["set"], ["CallFailed"], "the environment variable LATE"),
     "A call uses local time": ([3], [3], ["CallFailed"], "time zone: EAST"),
     "The caller sets a seed": ([False], [True], [False], "random seed: set"),
-    "A call or the initializer sets a seed": ([True], [True], [False], "the initializer's seed has no effect"),
+    "A call or the initializer sets a seed": ([True], [True], ["RuntimeError"], ""),
     "The caller or a call changes the working directory": (True, True, False, "changed its working directory"),
     "A call reads a file that was not uploaded": ((2, ""), (2, ""), (1, "FileNotFoundError"), "such as inputs/new.txt"),
     "A call writes a file": ("new", "new", "old", "Calls have written files"),
