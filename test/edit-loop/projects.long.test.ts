@@ -325,8 +325,8 @@ it.each(Object.entries(ADVISED))(
     sh(COMMIT);
     Object.assign(lab.shell, env);
     const first = await runIn(join('job', folder), 'a', ...command.split(' '));
-    expect(first.err).toMatch(/(Run this instead|To send all of it.*):\n {2}synkti run .*\n$/);
-    const second = await lab.synkti(...(first.advice.at(-1) ?? []));
+    expect(first.err, first.said).toMatch(/(Run this instead|To send all of it.*):\n {2}synkti run /);
+    const second = await lab.synkti(...(first.advice.findLast((words) => !words.includes('--without')) ?? []));
     for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
     expect([second.code, second.out], first.said + second.said).toEqual([0, sh(command, join('job', folder))]);
   },

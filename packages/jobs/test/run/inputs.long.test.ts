@@ -154,7 +154,7 @@ it('goes on with --without, and runs the sitecustomize of the project', async ()
 
 it('answers all that the program names in one message, and sends no value', async () => {
   inShell({ LR: 'half', EPOCHS: '3', OTHER: '1' });
-  const code = 'a, b = "data", "results"\nfor key in ["lr", "epochs"]: os.getenv(key.upper())';
+  const code = 'a, b = "data", "results"\nos.makedirs("results")\nfor key in ["lr", "epochs"]: os.getenv(key.upper())';
   const plan = await planOf(code, IGNORED);
   const { advice, marker } = runPlanned(plan);
   const changes = { env: ['LR', 'EPOCHS'], data: [join(plan.project.root, 'data')], without: ['results/'] };

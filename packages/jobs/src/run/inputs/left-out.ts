@@ -63,16 +63,24 @@ function judge(
   const [read, other, write] = (['read', 'other', 'write'] as const).map((use) =>
     all.filter((one) => one.use === use),
   ) as [Mention[], Mention[], Mention[]];
-  const isLikely = LIKELY_INPUT.test(posix.basename(path)) || (!path.startsWith('/') && LIKELY_INPUT.test(path));
-  const isOutput = !isLikely && (write.length > 0 || OUTPUT_NAME.test(path));
+  const isLikely = LIKELY_INPUT.test(path.startsWith('/') ? posix.basename(path) : path);
+  // A name alone is no reason to suggest going without it, because another program's results can be the input.
+  const [isOutput, mayBeOutput] = [
+    !isLikely && write.length > 0,
+    !isLikely && (write.length > 0 || OUTPUT_NAME.test(path)),
+  ];
   // If other code names it too, the program may write it first.
   const certain = read.find(
     ({ isObserved, text }) => !isObserved || (other.length + write.length === 0 && !text.startsWith('*')),
   );
   const unseen = [...read, ...other].find(({ isObserved, text }) =>
-    isObserved ? hasNativeReader && (isLikely || (!isOutput && /[./]/.test(text))) : isLikely || write.length === 0,
+    isObserved ? hasNativeReader && (isLikely || (!mayBeOutput && /[./]/.test(text))) : isLikely || write.length === 0,
   );
-  return { reader: (certain ?? unseen)?.file, namedIn: (read[0] ?? other[0])?.file, isOutput };
+  return {
+    reader: (certain ?? unseen)?.file,
+    namedIn: (read[0] ?? (mayBeOutput === isOutput ? other[0] : undefined))?.file,
+    isOutput,
+  };
 }
 
 /** Returns the names of a path and of its contents. @param room how many inner names may still be listed */
@@ -134,7 +142,9 @@ function findOutside(draft: Draft, own: readonly Mention[], hasNativeReader: boo
     (one) => files.placeOutside(draft, one),
   );
   const outside = [...places].flatMap(([place, all]) =>
-    place === undefined ? [] : { ...outsideAt(place, all[0]?.text ?? '', ''), ...judge(place, all, hasNativeReader) },
+    place === undefined
+      ? []
+      : { ...outsideAt(place, all[0]?.text ?? '', ''), ...judge(all[0]?.text ?? '', all, hasNativeReader) },
   );
   const waived = draft.inputs.options.without.map((one) => join(current, files.fixedPart(one)));
   // Code can also reach the rest of its repository without a literal, as in `Path(__file__).parents[1]`.
@@ -250,6 +260,7 @@ export function possibleRefusals(all: readonly LeftOut[], missed = ''): Advice[]
   const isBeside = ({ without, isOutput, names }: LeftOut): boolean =>
     names[0]?.startsWith('path:') === true &&
     !isOutput &&
+    !OUTPUT_NAME.test(posix.basename(without)) &&
     posix.parse(without).dir === dir &&
     (dir !== '' || (ext !== '' && without.endsWith(ext)));
   return all

@@ -75,10 +75,11 @@ export const isGiven = ({ inputs: { given }, provided, program, packages }: Draf
   provided.includes(name) ||
   program.command.some((word) => word.startsWith(`${name}=`));
 
-export const undecidedVariables = (draft: Draft): string[] =>
-  Object.keys(process.env)
-    .filter((name) => /^\w+$/.test(name) && !MACHINE_VARIABLE.test(name) && !isGiven(draft, name))
-    .sort();
+export function undecidedVariables(draft: Draft): string[] {
+  const names: string[] = [];
+  for (const name in process.env) if (!MACHINE_VARIABLE.test(name) && !isGiven(draft, name)) names.push(name);
+  return names.filter((name) => /^\w+$/.test(name)).sort();
+}
 
 /** Returns the value that a task needs. The project lies at another path there. */
 export function passedValue({ inputs: { project } }: Draft, name: string): string {
