@@ -60,7 +60,7 @@ def stop(kind: str, name: str, frame: FrameType) -> None:
         lambda: PROGRAM_PID not in (0, os.getpid()) and os.kill(PROGRAM_PID, 9),  # type: ignore[func-returns-value]
     ):
         try:  # noqa: SIM105
-            action()  # type: ignore[no-untyped-call]
+            action()
         except Exception:
             pass
     os._exit(1)
@@ -305,6 +305,8 @@ EVENTS: dict[str, Callable[..., object]] = {
     "shutil.rmtree": lambda path, *_: forget(os.path.realpath(path)),
     "os.chdir": on_chdir,
 }
+if sys.version_info < (3, 9):  # noqa: UP036
+    SEARCHES = SEARCHES.replace("^pathlib.*(select|glob)|", "")
 if sys.version_info < (3, 10):  # noqa: UP036
     EVENTS["glob.glob"] = lambda pattern, _: on_pattern(pattern)
 

@@ -167,9 +167,10 @@ export async function diagnose(run: ReplannableRun, lease: Lease): Promise<Advic
   for (const rule of splitNodeLines(lease).isOfSetup ? [explainFailedInstallation] : rules) {
     const correction = await rule(failure);
     if (correction === null) continue;
-    // A variable can select the packages that a library needs, so it comes before any installation.
+    // A variable can select the packages that a library needs, so it comes before any installation for a library.
     const { data, project, git } = correction.changes ?? {};
-    const first = ((data ?? project ?? git) ? null : variables) ?? correction;
+    const isOwnError = lastMatch(tail, /^ +File "(.*)"/gm)?.includes('-packages/') === false;
+    const first = (isOwnError || (data ?? project ?? git) ? null : variables) ?? correction;
     return withEarlyAdvice(run, first).catch(() => first);
   }
   if (variables !== null) return variables;
