@@ -143,6 +143,14 @@ export const FILES = {
       shell: 'export MY_SEED=7',
     },
   ],
+  'pass-native-variables': [
+    {
+      files: {
+        'main.py': program(`import os\nresult = "jax", dict(os.environb).get(${hidden('XLA_FLAGS')}.encode())`),
+      },
+      shell: 'export XLA_FLAGS=7',
+    },
+  ],
   'pass-secret': [
     {
       files: { 'main.py': program('import os\nresult = os.getenv("OTHER_TOKEN")') },

@@ -52,6 +52,7 @@ export const REMEDIES = {
   'fetch-large-files': 'fetches the files of Git LFS',
   // Variables and resources
   'pass-variables': 'passes the variables that the code reads',
+  'pass-native-variables': 'passes the variables with which native code calculates differently',
   'pass-secret': 'stores and passes the credential that the code reads',
   'secret-for-dotenv': 'stores a credential of the .env that the code loads',
   'pass-missing-variable': 'passes the variable that a library has read, or that the error names',

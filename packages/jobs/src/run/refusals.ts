@@ -3,13 +3,16 @@
 import { type Advice, type Changes, joinChanges, wrap } from '@synkti/client/terminal';
 import { UserError } from '@synkti/core/text/user-error';
 import { adviceText, formatChanges } from './correction.ts';
-import type { RunFacts } from './diagnosis/rule.ts';
+import type { ReplannableRun, RunFacts } from './diagnosis/rule.ts';
 import { possibleRefusals } from './inputs/left-out.ts';
-import type { RunPlan } from './plan.ts';
 import { isWaived, openAdvice } from './waivers.ts';
 
 /** Returns the refusals among the open advice, and those that a wider project would get next. */
-export async function findRefusals(advice: readonly Advice[], plan: RunPlan, isHere: boolean): Promise<Advice[]> {
+export async function findRefusals(
+  advice: readonly Advice[],
+  plan: ReplannableRun,
+  isHere: boolean,
+): Promise<Advice[]> {
   const certain = advice.filter(({ refusal }) => refusal !== undefined);
   const refusals = [...certain, ...(certain.length > 0 ? possibleRefusals(plan.leftOut) : [])];
   const project = joinChanges(refusals)?.project;
@@ -74,7 +77,7 @@ export function refusalsText(
 }
 
 /** Stops a submission of the Python API. @throws UserError */
-export async function refuseInPython(advice: readonly Advice[], plan: RunPlan, isHere: boolean): Promise<void> {
+export async function refuseInPython(advice: readonly Advice[], plan: ReplannableRun, isHere: boolean): Promise<void> {
   const refusals = await findRefusals(advice, plan, isHere);
   if (refusals.length > 0)
     throw new UserError(refusalsText(refusals, plan, (changes) => formatChanges(changes, false)));

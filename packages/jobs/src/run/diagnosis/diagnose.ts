@@ -1,7 +1,7 @@
 /** The table of all advice on a run: what its code suggests before it starts, and what its log says after a failure. */
 
 import { stripVTControlCharacters } from 'node:util';
-import { type Advice, type Changes, joinChanges } from '@synkti/client/terminal';
+import { type Advice, joinChanges } from '@synkti/client/terminal';
 import { findingsInTail } from '@synkti/core/stored/tasks/tails';
 import { excerptOf } from '@synkti/core/tasks/queue/reports/excerpt';
 import { factsOf } from '@synkti/core/tasks/queue/reports/tail-facts';
@@ -27,9 +27,10 @@ import { checkUnlistedLanguage, explainMissingProgram } from './programs.ts';
 import {
   couldUseActive,
   type FailureRule,
+  lastMatch,
   type PlannedRun,
   type PreflightCheck,
-  type RunFacts,
+  type ReplannableRun,
   takesPackages,
   USE_ACTIVE,
 } from './rule.ts';
@@ -134,11 +135,6 @@ export function adviseBeforeRun(run: Omit<PlannedRun, 'command' | 'files' | 'cod
   const files = run.project.scan.files.filter(({ path }) => paths.has(path));
   const planned = { ...run, command: run.draft.program.command, files, code: run.project.code(files) };
   return Object.values(ADVICE_TOPICS).flatMap(({ before = [] }) => before.flatMap((check) => check(planned) ?? []));
-}
-
-interface ReplannableRun extends RunFacts {
-  readonly advice: readonly Advice[];
-  readonly replan: (changes: Omit<Changes, 'env' | 'command'>) => Promise<ReplannableRun>;
 }
 
 /**

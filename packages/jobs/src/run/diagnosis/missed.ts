@@ -60,5 +60,5 @@ export const checkNativeVariables: PreflightCheck = ({ leftOut, code }) => {
   );
   if (env.length === 0 || !code.some(({ text }) => /torch|tensorflow|keras|jax|numpy/.test(text))) return null;
   const text = `your shell sets ${several(env)}, which can change results, and is not passed to the task.`;
-  return { text, remedy: 'pass-variables', changes: { env }, isRepeated: true };
+  return { text, remedy: 'pass-native-variables', changes: { env }, isRepeated: true };
 };

@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Advice } from '@synkti/client/terminal';
+import type { Advice, Changes } from '@synkti/client/terminal';
 import type { Findings } from '@synkti/core/tasks/queue/reports/tail-facts';
 import type { TaskSpec } from '@synkti/core/tasks/queue/task';
 import type { ListedData } from '../../tasks/data/local-data.ts';
@@ -10,10 +10,24 @@ import type { RunOptions } from '../../tasks/submit/run-options.ts';
 import type { ScanEntry } from '../../tasks/upload/scan.ts';
 import type { ActiveFit } from '../dependencies/comparison.ts';
 import type { Source } from '../inputs/code-text.ts';
-import type { LeftOut } from '../inputs/left-out.ts';
 import type { PackageRequest } from '../packages.ts';
 import type { CodeFile, Project } from '../project.ts';
 import type { Draft } from '../stages/draft.ts';
+
+/** A variable or a path that the task does not get: see inputs/left-out.ts. */
+export interface LeftOut {
+  /** The names for the task, each as `kind:name`. A path starts at the project's root, or with `~/` or `/`. */
+  readonly names: readonly string[];
+  /** The value of `--without` that answers it. */
+  readonly without: string;
+  /** The file that reads it for certain, and else one that names it. The command is an empty text. */
+  readonly reader?: string | undefined;
+  readonly namedIn?: string | undefined;
+  /** True if it is probably the result of an earlier run. */
+  readonly isOutput?: boolean;
+  /** @param start the subject and the verb of its sentence */
+  readonly refusal: (start: string) => Advice | undefined;
+}
 
 export interface RunFacts {
   readonly project: Project;
@@ -26,6 +40,11 @@ export interface RunFacts {
   readonly env: NodeJS.ProcessEnv;
   readonly activeFit: ActiveFit;
   readonly leftOut: readonly LeftOut[];
+}
+
+export interface ReplannableRun extends RunFacts {
+  readonly advice: readonly Advice[];
+  readonly replan: (changes: Omit<Changes, 'env' | 'command'>) => Promise<ReplannableRun>;
 }
 
 export interface PlannedRun extends RunFacts {

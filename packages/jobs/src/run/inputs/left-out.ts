@@ -13,6 +13,7 @@ import { isBuildFolder } from '../../tasks/upload/ignored-inputs.ts';
 import { LIKELY_INPUT } from '../../tasks/upload/input-advice.ts';
 import type { ScanEntry } from '../../tasks/upload/scan.ts';
 import { readTextOrEmpty } from '../dependencies/environment.ts';
+import type { LeftOut } from '../diagnosis/rule.ts';
 import type { Draft } from '../stages/draft.ts';
 import { outerFolders, outerRoot } from '../surroundings.ts';
 import { tableAt } from '../tables.ts';
@@ -23,20 +24,6 @@ import { type Mention, mentionsIn } from './mentions.ts';
 import * as files from './missed-files.ts';
 import { fileThatNeeds } from './program-files.ts';
 import { isCredential, passedValue, readerFinder, undecidedVariables, variableRefusal } from './variables.ts';
-
-export interface LeftOut {
-  /** The names for the task, each as `kind:name`. A path starts at the project's root, or with `~/` or `/`. */
-  readonly names: readonly string[];
-  /** The value of `--without` that answers it. */
-  readonly without: string;
-  /** The file that reads it for certain, and else one that names it. The command is an empty text. */
-  readonly reader?: string | undefined;
-  readonly namedIn?: string | undefined;
-  /** True if it is probably the result of an earlier run. */
-  readonly isOutput?: boolean;
-  /** @param start the subject and the verb of its sentence */
-  readonly refusal: (start: string) => Advice | undefined;
-}
 
 /** A file of these kinds can name further inputs. */
 const SETTINGS = /\.(py|sh|ya?ml|json|toml|ini|cfg|env)$/;

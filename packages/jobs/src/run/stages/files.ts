@@ -4,7 +4,7 @@ import { CHOICES, OWN_FOLDER, STDIN } from '@synkti/core/tasks/queue/files/run-l
 import { CALL_OUTCOMES } from '@synkti/core/tasks/queue/files/task-folders';
 import { embeddedFile } from '@synkti/embedded';
 import { digestOf } from '../../tasks/data/local-data.ts';
-import type { LeftOut } from '../inputs/left-out.ts';
+import type { LeftOut } from '../diagnosis/rule.ts';
 import { projectScript } from '../project-script.ts';
 import { tableAt } from '../tables.ts';
 import type { Draft, FileContents } from './draft.ts';
