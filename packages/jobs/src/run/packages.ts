@@ -11,7 +11,7 @@ import { embeddedFile } from '@synkti/embedded';
 import { Correctable } from './correction.ts';
 import { fromEnvironment, indexLines } from './dependencies/active.ts';
 import { type Additions, extendCondaStep, readAdditions } from './dependencies/additions.ts';
-import { type ActiveFit, activeFit, compareWithEnvironment } from './dependencies/comparison.ts';
+import { type ActiveFit, activeFit, compareWithEnvironment, listedPackages } from './dependencies/comparison.ts';
 import { condaName } from './dependencies/conda.ts';
 import { activeEnvironment, type Environment, readTextOrEmpty, withDependencies } from './dependencies/environment.ts';
 import { entryFiles } from './dependencies/imports.ts';
@@ -169,7 +169,7 @@ export async function planPackages(project: Project, request: PackageRequest, gi
     redirectsUv: uvRun.usesTaskEnvironment,
     ...(source?.locked && { lock: { name: source.name, versions: source.locked } }),
     advice: [
-      ...(readsFiles ? await besideScriptAdvice(chosen, request) : []),
+      ...(readsFiles ? await besideScriptAdvice(chosen, request, [...listedPackages(chosen), ...request.with]) : []),
       ...compared,
       ...(usesIndexes || (readsFiles && !hasOtherSource) ? outerFilesAdvice(chosen, usesIndexes) : []),
       ...(source?.advice ?? []),

@@ -9,7 +9,6 @@ import { shellWord } from '@synkti/core/text/split-command';
 import type { Project } from '../project.ts';
 import { outerFolders } from '../surroundings.ts';
 import { valueAt } from '../tables.ts';
-import { listedPackages } from './comparison.ts';
 import { fromConda, fromCondaList, isCondaList } from './conda.ts';
 import { readTextOrEmpty } from './environment.ts';
 import { entryFiles, modulesNotProvided, thirdPartyImports } from './imports.ts';
@@ -121,13 +120,16 @@ export async function findSource(
 }
 
 /** Advises on the packages that a file beside the script lists, if the task gets those of another file. */
-export async function besideScriptAdvice(chosen: ChosenSource, request: PackageRequest): Promise<Advice[]> {
+export async function besideScriptAdvice(
+  chosen: ChosenSource,
+  request: PackageRequest,
+  listed: readonly string[],
+): Promise<Advice[]> {
   const { folder, source } = chosen;
   const { project } = folder;
   const path = posix.dirname(request.script ?? '.');
   if (source === null || source.script !== undefined || isAtOrBelow(folder.path, path) || path === '.') return [];
   const other = await sourceIn(new ProjectFolder(project, path), { extra: [], group: [] }).catch(() => null);
-  const listed = [...listedPackages(chosen), ...request.with];
   const isOpen = (one: string): boolean =>
     /^[\w.-]+$/.test(one) ? !listed.map(packageName).includes(packageName(one)) : !listed.includes(one);
   const lacking = other?.direct.filter((one) => isOpen(one) && /^\w[^@/]*$/.test(one)) ?? [];
