@@ -273,7 +273,10 @@ it.each([
   ],
 ])('answers %j, after a library has read %s, with %j', async (log, unsetVariables, changes) => {
   inShell({ KERAS_BACKEND: 'jax' });
-  const lease = { state: 'failed', ...describeTail(`${log}\n`, `${log}\n`, unsetVariables ? { unsetVariables } : {}) } as Lease;
+  const lease = {
+    state: 'failed',
+    ...describeTail(`${log}\n`, `${log}\n`, unsetVariables ? { unsetVariables } : {}),
+  } as Lease;
   expect((await diagnose(await plan({}), lease))?.changes).toEqual(changes);
 });
 
