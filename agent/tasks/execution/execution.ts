@@ -59,6 +59,7 @@ import {
 } from './execution-program.ts';
 import { ExecutionStreams } from './execution-streams.ts';
 import { failedStart, withDiskProblem } from './full-disk.ts';
+import { withMissedInputs } from './missed-inputs.ts';
 import { Monitor } from './monitor.ts';
 import { notifyProgram } from './notify-hook.ts';
 import { StartFailed } from './pending-container.ts';
@@ -280,7 +281,13 @@ export class Execution {
     const usage = this.#monitor?.usage;
     const hasOtherFiles = this.#monitor !== null && (await this.#workFolder.mayHaveOtherFiles(wasStopped));
     const skipped = this.#saveRequests?.hasSkippedLast === true && { skippedSave: SKIPPED_SAVE };
-    const more = { ...(usage && { usage }), ...(hasOtherFiles && { hasOtherFiles }), ...skipped };
+    const isInLog = exit.cause === 'missing input' && output.tail.includes(exit.problem ?? '');
+    const more = {
+      ...(isInLog && { problem: null }),
+      ...(usage && { usage }),
+      ...(hasOtherFiles && { hasOtherFiles }),
+      ...skipped,
+    };
     onEvent({ type: 'task-ended', task: this.#task, fencingToken, ...exit, ...output, ...more });
   }
 
@@ -299,7 +306,7 @@ export class Execution {
     const { dataBytes } = this.#inputs;
     const use = { ...this.#options, folders, user: this.#user, dataBytes, freeBytesAtStart: this.#freeBytesAtStart };
     this.#containerRemoval = program.removed;
-    const ended = await this.#finishCheckpoints(await program.ended);
+    const ended = await withMissedInputs(await this.#finishCheckpoints(await program.ended), use);
     const exit = await withDiskProblem(await this.#inputs.withDataProblem(ended), use, program.removed);
     return withResultFile(exit, { ...use, streams: this.#streams }, this.#abortController.signal);
   }

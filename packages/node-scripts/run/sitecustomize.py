@@ -6,8 +6,10 @@ Every Python that inherits PYTHONPATH runs this file, so even Python 2 must be a
 import os
 import sys
 
-if sys.version_info >= (3, 8) and "REHEARSAL_DETERMINISTIC" in os.environ:
-    __import__("_synkti_determinism")
+if sys.version_info >= (3, 8):  # noqa: UP036
+    __import__("_synkti_inputs")
+    if "REHEARSAL_DETERMINISTIC" in os.environ:
+        __import__("_synkti_determinism")
 
 here, ours, search = os.path.dirname(os.path.abspath(__file__)), sys.modules.pop(__name__), sys.path[:]
 sys.path[:] = [entry for entry in search if os.path.abspath(entry) != here]

@@ -2,17 +2,32 @@
 
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Advice } from '@synkti/client/terminal';
+import type { Advice, Changes } from '@synkti/client/terminal';
 import type { Findings } from '@synkti/core/tasks/queue/reports/tail-facts';
 import type { TaskSpec } from '@synkti/core/tasks/queue/task';
 import type { ListedData } from '../../tasks/data/local-data.ts';
 import type { RunOptions } from '../../tasks/submit/run-options.ts';
 import type { ScanEntry } from '../../tasks/upload/scan.ts';
 import type { ActiveFit } from '../dependencies/comparison.ts';
+import type { Source } from '../inputs/code-text.ts';
 import type { PackageRequest } from '../packages.ts';
 import type { CodeFile, Project } from '../project.ts';
 import type { Draft } from '../stages/draft.ts';
-import type { Source } from './code-text.ts';
+
+/** A variable or a path that the task does not get: see inputs/left-out.ts. */
+export interface LeftOut {
+  /** The names for the task, each as `kind:name`. A path starts at the project's root, or with `~/` or `/`. */
+  readonly names: readonly string[];
+  /** The value of `--without` that answers it. */
+  readonly without: string;
+  /** The file that reads it for certain, and else one that names it. The command is an empty text. */
+  readonly reader?: string | undefined;
+  readonly namedIn?: string | undefined;
+  /** True if it is probably the result of an earlier run. */
+  readonly isOutput?: boolean;
+  /** @param start the subject and the verb of its sentence */
+  readonly refusal: (start: string) => Advice | undefined;
+}
 
 export interface RunFacts {
   readonly project: Project;
@@ -24,6 +39,12 @@ export interface RunFacts {
   /** The variables of the user's shell. */
   readonly env: NodeJS.ProcessEnv;
   readonly activeFit: ActiveFit;
+  readonly leftOut: readonly LeftOut[];
+}
+
+export interface ReplannableRun extends RunFacts {
+  readonly advice: readonly Advice[];
+  readonly replan: (changes: Omit<Changes, 'env' | 'command'>) => Promise<ReplannableRun>;
 }
 
 export interface PlannedRun extends RunFacts {
@@ -36,8 +57,6 @@ export interface PlannedRun extends RunFacts {
   /** The command, and the files that it runs or reads for certain. Only these can stop a run. */
   readonly sources: readonly Source[];
   readonly localData: readonly ListedData[];
-  /** The files that are left out because the project would be too large with them. */
-  readonly unfitting: readonly string[];
 }
 
 /** Looks for one kind of problem before a run. It never changes the run, but its advice can be a refusal. */
