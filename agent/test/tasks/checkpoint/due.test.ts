@@ -19,10 +19,10 @@ afterEach(() => {
 });
 
 const round = () => Number(readFileSync(join(folder, 'due'), 'utf8'));
-const answer = (pid, text) => writeFileSync(join(folder, `asks-${pid}`), String(text));
-const pass = (ms) => vi.advanceTimersByTimeAsync(ms);
-function watch(promise) {
-  const seen = { value: 'pending' };
+const answer = (pid: number, text: unknown) => writeFileSync(join(folder, `asks-${pid}`), String(text));
+const pass = (ms: number) => vi.advanceTimersByTimeAsync(ms);
+function watch(promise: Promise<unknown>) {
+  const seen: { value: unknown } = { value: 'pending' };
   void promise.then((value) => Object.assign(seen, { value }));
   return seen;
 }
