@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import itertools
+import linecache
+import sys
 import weakref
 from collections.abc import Iterable, Iterator
 from typing import Any
@@ -15,6 +17,22 @@ _running: weakref.WeakSet[Batches] = weakref.WeakSet()
 
 def running() -> list[Batches]:
     return list(_running)
+
+
+class Restored:
+    """The generators that one `load` has restored, with their states at the save."""
+
+    def __init__(self, states: dict[str, tuple[Any, Any]]) -> None:
+        self._states, self._is_taken = list(states.values()), False
+
+    def take(self) -> list[tuple[Any, Any]]:
+        """Returns the states with which a resumed pass goes on.
+
+        The lines of an epoch above its loop run for the second time, so the first pass undoes what they have drawn.
+        """
+        now = [(one, state_of(one)) for one in [GLOBAL, *(one for one, _ in self._states)]]
+        was_taken, self._is_taken = self._is_taken, True
+        return now if was_taken else now + self._states
 
 
 class Batches:
@@ -31,37 +49,40 @@ class Batches:
                 "Create the DataLoader with persistent_workers=False."
             )
         self._loader = loader
-        # The number of batches that the current pass has given out, and the states of the generators at its start.
-        self._done = 0
-        self._start: list[Any] | None = None
-        self._is_resumed = False
-        # The generators that `load` has restored, with their states at the save.
-        self._restored: list[tuple[Any, Any]] = []
+        # The pass that is running, and the one that a resume has yet to continue.
+        self._pass: dict[str, Any] | None = None
+        self._saved: dict[str, Any] | None = None
+        self._restored = Restored({})
 
     def __iter__(self) -> Iterator[tuple[int, Any]]:
-        own = of_loader(self._loader)
-        if self._is_resumed and self._start is not None:
-            # The program may have drawn numbers since `load`, in lines of the epoch that run for the second time.
-            later = [(GLOBAL, state_of(GLOBAL)), *self._restored]
-            for generator, state in zip([GLOBAL, *own], self._start):
+        frame, own = sys._getframe(1), [GLOBAL, *of_loader(self._loader)]
+        place = (frame.f_code.co_name, linecache.getline(frame.f_code.co_filename, frame.f_lineno).strip())
+        # Another place, such as an evaluation before the epoch, gets a pass of its own.
+        if self._saved is not None and self._saved["place"] == place:
+            current, self._saved = self._saved, None
+            later = self._restored.take()
+            for generator, state in zip(own, current["start"]):
                 restore(generator, state)
             batches = iter(self._loader)
-            if sum(1 for _ in itertools.islice(batches, self._done)) < self._done:
-                raise RuntimeError(f"The loader has fewer than the {self._done} batches that the saved epoch had read.")
+            if sum(1 for _ in itertools.islice(batches, current["done"])) < current["done"]:
+                raise RuntimeError(
+                    f"The loader has fewer than the {current['done']} batches that the saved epoch had read."
+                )
             for generator, state in later:
                 restore(generator, state)
         else:
-            self._done, self._start = 0, [state_of(one) for one in [GLOBAL, *own]]
+            current = {"place": place, "done": 0, "start": [state_of(one) for one in own]}
             batches = iter(self._loader)
-        self._is_resumed, self._restored = False, []
+        outer, self._pass = self._pass, current
         _running.add(self)
         try:
             for batch in batches:
-                self._done += 1
-                yield self._done - 1, batch
+                current["done"] += 1
+                yield current["done"] - 1, batch
         finally:
-            self._done, self._start = 0, None
-            _running.discard(self)
+            self._pass = outer
+            if outer is None:
+                _running.discard(self)
 
     def __len__(self) -> int:
         return len(self._loader)  # type: ignore[arg-type]
@@ -75,9 +96,13 @@ class Batches:
         raise TypeError("A resume can restore synkti.checkpoint.Batches only if you also pass it to load.")
 
     def state_dict(self) -> dict[str, Any]:
-        return {"done": self._done, "start": self._start, "own": [state_of(one) for one in of_loader(self._loader)]}
+        if self._saved is not None:
+            raise RuntimeError(
+                f"The saved epoch was not continued, so its batches would be repeated. Its loop was: {self._saved['place'][1]}"
+            )
+        return {"pass": self._pass, "own": [state_of(one) for one in of_loader(self._loader)]}
 
     def load_state_dict(self, state: dict[str, Any]) -> None:
-        self._done, self._start, self._is_resumed = state["done"], state["start"], True
+        self._saved = state["pass"]
         for generator, saved in zip(of_loader(self._loader), state["own"]):
             restore(generator, saved)

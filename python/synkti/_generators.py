@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import copy
 import importlib
 import random
 import sys
-from typing import Any
+from typing import Any, NamedTuple
 
 
 class GlobalGenerators:
@@ -35,19 +36,37 @@ def classes() -> tuple[type, ...]:
 
 
 def of_loader(loader: Any) -> list[Any]:
-    """Returns the generators among the attributes of a data loader, its samplers, and its dataset."""
+    """Returns what a data loader's batches depend on: the generators in it, its samplers, and its dataset."""
     owners = [loader]
     for owner in owners:
         held = (getattr(owner, name, None) for name in ("sampler", "batch_sampler", "dataset"))
         owners += [one for one in held if hasattr(one, "__dict__") and not any(one is other for other in owners)]
     found = [one for owner in owners for one in getattr(owner, "__dict__", {}).values() if isinstance(one, classes())]
-    return [one for one in found if not isinstance(one, random.SystemRandom)]
+    samplers = [_Order(one) for one in owners[1:] if _is_own_sampler(one, owners)]
+    return [*(one for one in found if not isinstance(one, random.SystemRandom)), *samplers]
+
+
+def _is_own_sampler(value: Any, owners: list[Any]) -> bool:
+    is_sampler = any(getattr(one, name, None) is value for one in owners for name in ("sampler", "batch_sampler"))
+    return is_sampler and not type(value).__module__.startswith("torch")
+
+
+class _Order(NamedTuple):
+    """A sampler can keep its order in its attributes, such as a list that it shuffles, or a count of its epochs."""
+
+    sampler: Any
 
 
 def state_of(generator: Any) -> Any:
-    """Returns a generator's state, in a form without tensors."""
+    """Returns a generator's state."""
     if generator is GLOBAL:
         return {name: state_of(one) for name, one in _global_ones().items()}
+    if isinstance(generator, _Order):
+        kinds = ("int", "list", "ndarray", "Tensor")
+        attributes = vars(generator.sampler).items()
+        return {
+            name: copy.deepcopy(one) for name, one in attributes if type(one).__name__ in kinds and "data" not in name
+        }
     if isinstance(generator, random.Random):
         return generator.getstate()
     if hasattr(generator, "manual_seed"):
@@ -66,6 +85,8 @@ def restore(generator: Any, state: Any) -> None:
         for name, one in _global_ones().items():
             if name in state:
                 restore(one, state[name])
+    elif isinstance(generator, _Order):
+        vars(generator.sampler).update(copy.deepcopy(state))
     elif isinstance(generator, random.Random):
         generator.setstate(state)
     elif hasattr(generator, "manual_seed"):

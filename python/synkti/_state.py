@@ -19,7 +19,7 @@ from pathlib import Path
 from typing import IO, Any, NamedTuple
 
 from . import _generators, _tensors
-from ._batches import Batches
+from ._batches import Batches, Restored
 from ._parts import (
     ATOMS,
     DICT,
@@ -313,9 +313,10 @@ class _Reader:
                 value = self._undo_side_effects(stream, start, self._parts, states)
         for generator, state in self._generators.values():
             _generators.restore(generator, state)
+        restored = Restored(self._generators)
         for target, _ in states:
             if isinstance(target, Batches):
-                target._restored += self._generators.values()
+                target._restored = restored
         return value
 
     def _read_once(self, stream: IO[bytes]) -> tuple[Any, list[tuple[Any, Attributes]]]:

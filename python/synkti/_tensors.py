@@ -107,7 +107,8 @@ def note_step(optimizer: Any, *_: Any) -> None:
     for group in optimizer.param_groups:
         for gradient in [one.grad for one in group["params"]]:
             if gradient is not None:
-                setattr(gradient, _USED, gradient._version)
+                # One that has outlasted a step may never be zeroed, so it is always saved.
+                setattr(gradient, _USED, -1 if hasattr(gradient, _USED) else gradient._version)
 
 
 class Content(NamedTuple):
@@ -143,6 +144,8 @@ def restore(live: Any, content: Content) -> Any:
     if live.is_leaf:
         live.requires_grad_(content.requires_grad)
         live.grad = content.gradient
+        if live.grad is not None:
+            setattr(live.grad, _USED, -1)
     return live
 
 

@@ -208,12 +208,18 @@ def test_generators_go_on_only_if_the_program_passes_them(restart):
     assert [one == other for one, other in zip(draw(own), expected, strict=True)] == [False, False, True, True, True]
 
 
+class Sampler:
+    def __init__(self):
+        self.order = [0, 1, 2, 3]
+
+
 class Shuffled:
     def __init__(self):
-        self.rng = random.Random(0)
+        self.rng, self.sampler = random.Random(0), Sampler()
 
     def __iter__(self):
-        return ((index, random.random(), self.rng.random()) for index in random.sample(range(4), 4))
+        random.shuffle(self.sampler.order)
+        return ((index, random.random(), self.rng.random()) for index in self.sampler.order)
 
 
 @pytest.mark.parametrize("stop", range(1, 9))
@@ -222,7 +228,7 @@ def test_batches_go_on_within_an_epoch(restart, stop):
         random.seed(0)
         first, seen, batches, _ = load((0, [], Batches(Shuffled()), generators), key=key)
         for epoch in range(first, 2):
-            random.random()
+            next(iter(batches))
             for index, batch in batches:
                 seen.append((index, batch, random.random()))
                 if len(seen) == stop:

@@ -103,7 +103,7 @@ it('asks before it gives a state to another computation', async () => {
   await run('one', '--env', 'RATE=s3cret', 'a.py', '1');
   const next = (id: string, ...words: string[]) => run(id, '--results-from', 'one', ...words);
   for (const [words, what] of [
-    [['--env', 'RATE=s3cret', 'a.py', '5'], 'their arguments'],
+    [['--env', 'RATE=s3cret', 'a.py', '5'], 'their arguments .it has: python a.py 1.'],
     [['--each', 'RATE=1,2', 'a.py', '1'], 'RATE'],
     [['a.py', '1'], 'RATE'],
   ] as const) {

@@ -15,7 +15,7 @@ interface Options {
 
 /**
  * Fails a task that has missed an input without a retry, whatever its exit code is. The file `problem` is shared with
- * `synkti.checkpoint`, because nodes of 0.11.0 fail a task for that file too.
+ * `synkti.checkpoint`, because nodes of the previous release fail a task for that file too.
  */
 export async function withMissedInputs(exit: ProgramExit, { folders, user, note }: Options): Promise<ProgramExit> {
   const read = async (name: string): Promise<string> =>

@@ -12,11 +12,11 @@ import { checkpointPathOf, outputPathOf } from '@synkti/core/tasks/queue/files/t
 import { metadataOf } from '@synkti/core/tasks/queue/metadata';
 import type { TaskSpec } from '@synkti/core/tasks/queue/task';
 import { several } from '@synkti/core/text/format';
+import { shellWord } from '@synkti/core/text/split-command';
 import { UserError } from '@synkti/core/text/user-error';
 import { wallMs } from '@synkti/core/time';
 import { findTasks, type TaskQueue } from '../tasks/named-tasks.ts';
 import { Correctable, formatChanges } from './correction.ts';
-import type { RunFacts } from './diagnosis/rule.ts';
 import { launchedScript, scriptIdentity } from './program.ts';
 import type { Project } from './project.ts';
 
@@ -34,6 +34,11 @@ export interface LayerPlan {
 interface Producer extends TaskSpec {
   /** It is undefined until the task is done. */
   readonly hasSaved: boolean | undefined;
+}
+
+interface NewRun {
+  readonly task: TaskSpec;
+  readonly wanted: { readonly without: readonly string[]; readonly isFlags: boolean };
 }
 
 /** The values of `--without` that leave out the saved state, and that take it whatever differs. */
@@ -95,7 +100,7 @@ export async function planLayers(
 }
 
 /** Returns what the user should know about the layers. A step that is missing from the chain is a missing input. */
-export const layerAdvice = ({ notes, lacking = [], sources = [] }: LayerPlan, run: RunFacts): Advice[] => [
+export const layerAdvice = ({ notes, lacking = [], sources = [] }: LayerPlan, run: NewRun): Advice[] => [
   ...asRisks(notes),
   ...askAboutState(sources, run),
   ...lacking.map((id) => ({
@@ -106,7 +111,7 @@ export const layerAdvice = ({ notes, lacking = [], sources = [] }: LayerPlan, ru
 ];
 
 /** With other settings, the state can belong to another computation. Only the user knows whether it does. */
-function askAboutState(sources: readonly TaskSpec[], { task, wanted }: RunFacts): Advice[] {
+function askAboutState(sources: readonly TaskSpec[], { task, wanted }: NewRun): Advice[] {
   const source = sources.findLast((one) => differences(one, task).length > 0);
   if (source === undefined || wanted.without.includes(ANY_STATE)) return [];
   const taking = formatChanges({ without: [...wanted.without, ANY_STATE] }, wanted.isFlags);
@@ -119,13 +124,16 @@ function askAboutState(sources: readonly TaskSpec[], { task, wanted }: RunFacts)
   ];
 }
 
-/** Names the settings that differ, without their values, which can be secret. */
+/** Names the settings that differ. The values of variables can be secret. */
 function differences(source: TaskSpec, task: TaskSpec): string[] {
   const before = { ...source.environment, ...taskValues(source) };
   const now = { ...eachOf(task.environment), ...task.each };
   const names = Object.keys({ ...before, ...now }).filter((name) => !isDeepStrictEqual(now[name], [before[name]]));
   const [earlier, later] = [source, task].map((spec) => argumentsOf(commandOf(spec)));
-  return [...(isDeepStrictEqual(earlier, later) ? [] : ['their arguments']), ...names];
+  return [
+    ...(isDeepStrictEqual(earlier, later) ? [] : [`their arguments (it has: ${earlier?.map(shellWord).join(' ')})`]),
+    ...names,
+  ];
 }
 
 /** The same script can have another path, as in a command from a subfolder, and Python has two names. */

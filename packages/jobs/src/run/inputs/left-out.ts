@@ -187,7 +187,7 @@ export function findLeftOut(draft: Draft, sources: readonly Source[], unfitting:
       : [...own, ...mentionsIn(draft, [...known, ...later]).filter(({ file }) => laterFiles.has(file))];
   const mentionsOf = files.mentionFinder(project, mentions);
   const hasNativeReader = sources.some(({ text }) => NATIVE_READER.test(text));
-  const share = Math.ceil(MAX_INNER_NAMES / (entries.filter(({ kind }) => kind !== 'file').length || 1));
+  const share = Math.ceil(MAX_INNER_NAMES / Math.max(1, entries.filter(({ kind }) => kind !== 'file').length));
   const isOpen = (path: string): boolean => !isWaived(options.without, project.fromDirectory(path));
 
   const dotenvs = new Map([
