@@ -72,11 +72,17 @@ export function openModes(all: readonly TaskProcess[]): Map<string, OpenMode> {
   return new Map(modes.sort(([, a], [, b]) => OPEN_MODES.indexOf(b) - OPEN_MODES.indexOf(a)));
 }
 
-/** python/synkti/_guards.py has the same pattern. */
+/** python/synkti/_guards.py has the same patterns. */
+const LOG =
+  /(^|[/._-])(log|logs|logfile|std(out|err))($|[/._-])|\.(err|wandb)$|\btfevents\b|(^|\/)(nohup|slurm-\d+)\.out$/i;
+const TABLE = /\.(csv|tsv|jsonl?|np[yz]|parquet|h5)(\.\w+)?$/i;
+
+/** True if the name says that a file has data, even if it also gets errors. */
+export const isTable = (path: string): boolean => TABLE.test(path) && !isLog(path);
+
+/** In the name of a table, only the last word says that it is a log: `log_returns.csv` is none. */
 export const isLog = (path: string): boolean =>
-  /(^|[/._-])(log|logs|logfile|std(out|err))($|[/._-])|\.(err|wandb)$|\btfevents\b|(^|\/)(nohup|slurm-\d+)\.out$/i.test(
-    path,
-  );
+  LOG.test(TABLE.test(path) ? path.replace(/(?<=^|\/)[^/]*[_-](?=[^/]*$)/, '') : path);
 
 /** Tools keep their own files under hidden names. The checkpoint folder of `synkti run` has one too, but is the program's. */
 export const isOfTool = (path: string): boolean => /(^|\/)\./.test(path.replace(`${PRIVATE_CHECKPOINT}/`, ''));

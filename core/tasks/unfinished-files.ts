@@ -23,9 +23,8 @@ export interface FileOrigin {
 }
 
 const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec'];
-/** Matches a random UUID, and the folder that Lightning numbers anew at each start. */
-const FRESH_NAME =
-  /(?<![\da-f])[\da-f]{8}-?[\da-f]{4}-?4[\da-f]{3}-?[89ab][\da-f]{3}-?[\da-f]{12}(?![\da-f])|\/version_\d+\//;
+/** Lightning numbers this folder anew at each start. A UUID does not count, because it can be that of an input. */
+const FRESH_NAME = /\/version_\d+\//;
 /** A program names its folder within this time of its start. */
 const START_MINUTES = 30;
 /** Smaller numbers are more often an index than a process ID. */
@@ -33,7 +32,7 @@ const MIN_PID = 300;
 /** The offsets of all time zones from UTC, apart from the few with a quarter of an hour. */
 const ZONES_MS = Array.from({ length: 53 }, (_, index) => ((index - 24) * HOUR_MS) / 2);
 
-/** True if no later execution will use this path, because it has the time, a process ID, or a random ID of this one. */
+/** True if no later execution will use this path, because it has the time or a process ID of this one. */
 export function belongsToExecution(path: string, { startedMs, createdMs, pids }: FileOrigin): boolean {
   const numbers = path.match(/\d+/g) ?? [];
   const isOwnTime = (ms: number): boolean => ms > startedMs - MINUTE_MS && ms < createdMs + MINUTE_MS;

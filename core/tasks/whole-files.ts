@@ -3,13 +3,13 @@
  * written to them, in a form that it can go on with. docs/design/checkpoints.md has the reasons and the assumptions.
  */
 import { printable } from '../text/printable.ts';
-import { feedersOf, isLog, isTemporary, type OpenMode, type TaskProcess, upstreamOf } from './open-files.ts';
+import { feedersOf, isLog, isOfTool, isTemporary, type OpenMode, type TaskProcess, upstreamOf } from './open-files.ts';
 
 /**
  * What `synkti.checkpoint.save` knows about a file of its own process (python/synkti/_open_files.py). It has `flushed` the file, has
- * found it `wrapped` by a library's object, knows it for a `log`, or has found no object for it, so that native code has `held` it.
+ * found it `wrapped` by a library's object, knows it for a `log`, has it `mapped`, or has found no object for it, so that native code has `held` it.
  */
-export const CLAIMS = ['flushed', 'wrapped', 'log', 'held'] as const;
+export const CLAIMS = ['flushed', 'wrapped', 'log', 'mapped', 'held'] as const;
 export type Claim = (typeof CLAIMS)[number];
 
 export interface SavedFile {
@@ -91,7 +91,9 @@ function readsFromPipe(member: TaskProcess, file: SavedFile, moment: SaveMoment)
 export function flawOf(file: SavedFile, moment: SaveMoment): Flaw | null {
   const { mode, claim, inode } = file;
   const path = databaseOf(file.path);
-  if (isLog(path) || isTemporary(path) || claim === 'log' || mode === 'errors' || mode === 'lock') return null;
+  if (isLog(path) || claim === 'log' || mode === 'errors' || mode === 'lock') return null;
+  // A program often renames its compressed results at the end. Without a claim, the file can be its next save.
+  if (isTemporary(path)) return claim === 'wrapped' && !isOfTool(path) ? { path, kind: 'packed' } : null;
   // A database that the user has sent is no part of the checkpoint before its first commit, but its journal is.
   const locks = holdersOf(file, moment).flatMap(({ files }) => files.filter((one) => one.isInTransaction));
   if (locks.some((one) => one.inode === inode || file.path.endsWith('-journal'))) return { path, kind: 'transaction' };
@@ -115,7 +117,7 @@ export function flawText({ path, kind, reader = '' }: Flaw): string {
   const name = printable(JSON.stringify(path.length > MAX_NAME_LENGTH ? `...${path.slice(-MAX_NAME_LENGTH)}` : path));
   return {
     packed: `${name} is incomplete until its writer is closed. Close it before each save, or write a plain file and convert that at the end`,
-    piped: `${printable(reader)} writes ${name} from a pipe, and can hold data back. Let the program append to a plain file itself, and convert that at the end`,
+    piped: `${printable(reader)} reads a pipe, and can hold data back from ${name}. Append to that file from the process that saves, and keep it from its children`,
     transaction: `${name} has an open transaction. Commit before each save`,
     held: `a library has ${name} open, and can hold data back. Close it before each save, or write one file for each step`,
   }[kind];

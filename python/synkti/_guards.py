@@ -17,6 +17,7 @@ from ._ranks import rank
 _MIN_COMMAND_MARK = 1 << 40
 _MAX_PIPELINE = 8
 # core/tasks/open-files.ts has the same pattern.
+_TABLE = re.compile(r"(?i)\.(csv|tsv|jsonl?|np[yz]|parquet|h5)(\.\w+)?$")
 _LOG = re.compile(
     r"(?i)(^|[/._-])(log|logs|logfile|std(out|err))($|[/._-])|\.(err|wandb)$|\btfevents\b|(^|/)(nohup|slurm-\d+)\.out$"
 )
@@ -124,19 +125,24 @@ def emptied_output(saved: Path) -> Path | None:
         errors = (process / "fd/2").stat()
         for _ in range(_MAX_PIPELINE):
             output = process / "fd/1"
-            if os.path.samestat(output.stat(), errors):
+            if os.path.samestat(output.stat(), errors) and not _TABLE.search(os.readlink(output)):
                 break
             is_tee = (process / "comm").read_text().strip() == "tee"
             for link in (process / "fd").iterdir() if is_tee else [output]:
                 path = Path(os.readlink(link))
                 is_saved = link.name not in ("0", "2") and saved.resolve() in path.parents and link.is_file()
-                if is_saved and not _LOG.search(str(path.relative_to(saved.resolve()))) and not _is_appended(link):
+                if is_saved and not _is_log(str(path.relative_to(saved.resolve()))) and not _is_appended(link):
                     return path
             reader = _reader_of(os.readlink(output)) if output.is_fifo() else None
             if reader is None:
                 break
             process = reader
     return None
+
+
+def _is_log(path: str) -> bool:
+    folder, name = os.path.split(path)
+    return bool(_LOG.search(f"{folder}/{re.split('[_-]', name)[-1]}" if _TABLE.search(name) else path))
 
 
 def _is_appended(link: Path) -> bool:

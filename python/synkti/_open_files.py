@@ -9,6 +9,7 @@ import contextlib
 import gc
 import io
 import os
+import re
 import stat
 import sys
 from collections.abc import Iterator
@@ -66,10 +67,18 @@ def flush(marker_folder: Path) -> dict[int, str] | None:
     ]
     logs = {_descriptor_of(getattr(one, "stream", None)) for one in found if id(type(one)) in handlers}
     # A file can have several descriptors, and the last of these that applies to one of them counts.
-    claims = dict.fromkeys(inodes.values(), "held")
+    mapped = _mapped() if inodes.keys() - flushed.keys() else set()
+    claims = {inode: "mapped" if inode in mapped else "held" for inode in inodes.values()}
     for claim, descriptors in (("flushed", [*flushed, *_flush_hdf5()]), ("wrapped", _wrapped(binary)), ("log", logs)):
         claims.update({inodes[fd]: claim for fd in descriptors if fd in inodes})
     return claims
+
+
+def _mapped() -> set[int]:
+    """Returns the inodes of the shared memory maps. The node sees them too, but not once it has stopped the process."""
+    with contextlib.suppress(OSError):
+        return set(map(int, re.findall(rb"(?m)^\S+ .w.s \S+ \S+ (\d+)", Path("/proc/self/maps").read_bytes())))
+    return set()
 
 
 def _with_subclasses(*kinds: type) -> list[type]:

@@ -67,7 +67,9 @@ open("rows", "wb").write(gzip.open("packed").read())`;
 describe.skipIf(process.platform !== 'linux')('a save', () => {
   it.for([
     ['a compressor', GZIP, '"packed" is incomplete until its writer is closed'],
-    ['a filter', CHILD('sort'), 'sort writes "rows" from a pipe'],
+    ['a filter', CHILD('sort'), 'sort reads a pipe, and can hold data back from "rows"'],
+    ['a compressor of a temporary file', GZIP.replaceAll('packed', 'a.tmp'), '"a.tmp" is incomplete'],
+    ['a compressor of a table', GZIP.replaceAll('packed', 'log_returns.csv.gz'), '"log_returns.csv.gz" is incomplete'],
     ['a transaction', DATABASE('delete', ''), '"db" has an open transaction'],
     ['a transaction with a write-ahead log', DATABASE('wal', ''), '"db" has an open transaction'],
     [
@@ -86,6 +88,14 @@ for step in steps(): c.fputs(b"%d\\n" % step, file)`,
 
   it.for([
     ['a relay', CHILD('cat'), []],
+    [
+      'a memory map',
+      `import mmap
+if not os.path.exists("rows"): open("rows", "w").write("-\\n" * 4)
+rows = mmap.mmap(os.open("rows", os.O_RDWR), 0)
+for step in steps(): rows[2 * step] = 48 + step`,
+      [],
+    ],
     [
       '`tee -a`, beside idle workers',
       'import multiprocessing\npool = multiprocessing.get_context("fork").Pool(1)\nfor step in steps(): print(step)',
@@ -122,7 +132,7 @@ for i in $(seq $n 3); do
   echo $i; echo $((i + 1)) > n; ${MARK}; sleep 0.3
 done | sort >> rows`;
     const { code, said } = await interrupted('wait()', 'sh', '-c', script);
-    expect([code, results('fit').rows, said]).toEqual([0, ROWS, expect.stringContaining('sort writes "rows"')]);
+    expect([code, results('fit').rows, said]).toEqual([0, ROWS, expect.stringContaining('sort reads a pipe')]);
   });
 });
 

@@ -38,7 +38,7 @@ import type { CheckpointOrigin } from './origin.ts';
 import type { RestoredFile } from './restore.ts';
 import { blocked, type CompletedSave, NEEDLESS, type SaveResult } from './save-result.ts';
 import type { Snapshots } from './snapshot.ts';
-import type { Snapshot } from './snapshot-types.ts';
+import type { Snapshot, SnapshotResult } from './snapshot-types.ts';
 import { SMALL_FILE_BYTES, type StagedFile, type Staging } from './staging.ts';
 import { type SourceOptions, StateSource } from './state-source.ts';
 import {
@@ -165,8 +165,8 @@ export class Checkpoints {
     if (!this.#closeController.signal.aborted) await this.#source.onMarkerReplaced();
   }
 
-  /** Takes a snapshot for a waiting program. Returns false if it has not waited long enough. */
-  takeAwaited(request: Marker, isAwaited: () => boolean): Promise<boolean> {
+  /** Takes a snapshot for a waiting program. Returns null if it has not waited long enough. */
+  takeAwaited(request: Marker, isAwaited: () => boolean): Promise<SnapshotResult | null> {
     return this.#source.takeAwaited(request, isAwaited);
   }
 

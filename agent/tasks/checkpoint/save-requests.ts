@@ -21,8 +21,8 @@ import { SECOND_MS } from '@synkti/core/units';
 import { DueRounds } from './due.ts';
 import { type Marker, readTaskFile } from './marker.ts';
 
-/** Takes a snapshot, and keeps it if `isAwaited` is still true afterwards. */
-export type TakeSnapshot = (request: Marker, isAwaited: () => boolean) => Promise<void>;
+/** Takes a snapshot, and keeps it if `isAwaited` is still true afterwards. Returns true if it has kept one. */
+export type TakeSnapshot = (request: Marker, isAwaited: () => boolean) => Promise<boolean>;
 
 /** The offer is overwritten in place, so it always has the same length. */
 const OFFER_BYTES = 32;
@@ -111,14 +111,17 @@ export class SaveRequests {
     for (let request = this.#readRequest(); request !== null && !this.#isClosed; request = this.#readRequest()) {
       const sinceMs = performance.now() - request.spentMs;
       const isAwaited = (): boolean => !this.#has(`withdrawn-${this.#turn}`);
+      let isKept = false;
       for (let count = 0; count <= MAX_REPEATS && isAwaited(); count++) {
-        await take(request, isAwaited);
+        isKept = await take(request, isAwaited);
         const latest = this.#readRequest();
         if (latest === null || latest.id === request.id) break;
         request = latest;
       }
       const tookMs = (performance.now() - sinceMs) * (1 + LATENCY_SHARE) + LATENCY_MS;
-      this.#costs = withSnapshot(this.#costs, tookMs, this.#patienceMs, performance.now() - this.#startedMs);
+      // A refused save leaves the interval without its snapshot, so the following ones are not skipped.
+      const endedMs = isKept ? performance.now() - this.#startedMs : this.#costs.endedMs;
+      this.#costs = withSnapshot(this.#costs, tookMs, this.#patienceMs, endedMs);
       this.#turn++;
       this.#writeOffer();
     }

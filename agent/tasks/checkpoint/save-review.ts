@@ -11,6 +11,7 @@ import { failure, success } from '@synkti/core/result';
 import {
   isLog,
   isOfTool,
+  isTable,
   isTemporary,
   type OpenMode,
   openModes,
@@ -164,7 +165,7 @@ export class SaveReview {
         claim,
         isOpen,
         readStart,
-        isMapped: isMapped(info),
+        isMapped: isMapped(info) || claim === 'mapped',
       };
     };
     return [
@@ -227,7 +228,8 @@ export class SaveReview {
       const { path, info, mode, claim } = file;
       const isInHome = file.folder === this.#options.extras.home;
       const history = (isInHome ? this.#growingInHome : growingFiles).historyOf(info);
-      const wasOpen = mode === 'write' || mode === 'append' || mode === 'stream';
+      const wasOpen =
+        (mode === 'errors' && isTable(path)) || mode === 'write' || mode === 'append' || mode === 'stream';
       const grows =
         history === 'grown' ? wasOpen || mode === undefined : history === 'new' && wasOpen && !isTemporary(path);
       if (!grows || info.bytes === 0 || claim === 'log' || file.isMapped || isLog(path) || isOfTool(path)) return [];

@@ -15,7 +15,7 @@ import { QuietStates } from './quiet.ts';
 import type { SaveRequests } from './save-requests.ts';
 import { Snapshots } from './snapshot.ts';
 import { SnapshotKeeper } from './snapshot-keeper.ts';
-import type { SnapshotOptions, SnapshotPaths } from './snapshot-types.ts';
+import type { SnapshotOptions, SnapshotPaths, SnapshotResult } from './snapshot-types.ts';
 
 export interface SourceOptions extends SnapshotOptions {
   /** The task's processes. Without them, the agent cannot see which files are mapped. */
@@ -96,10 +96,10 @@ export class StateSource {
     return this.#confirmed.keeper.onMarkerReplaced();
   }
 
-  /** Takes a snapshot for a waiting program. Returns false if it has not waited long enough. */
-  async takeAwaited(request: Marker, isAwaited: () => boolean): Promise<boolean> {
+  /** Takes a snapshot for a waiting program. Returns null if it has not waited long enough. */
+  takeAwaited(request: Marker, isAwaited: () => boolean): Promise<SnapshotResult | null> {
     this.#hasMarked = true;
-    return (await this.#confirmed.keeper.takeAwaited(request, isAwaited)) !== null;
+    return this.#confirmed.keeper.takeAwaited(request, isAwaited);
   }
 
   onNodeDraining(): void {

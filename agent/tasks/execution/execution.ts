@@ -439,12 +439,14 @@ export class Execution {
     // A model shows only once the program has loaded it.
     this.#versionTimer = setInterval(() => void this.#checkVersions(), VERSION_CHECK_MS).unref();
     requests.serve(async (request, isAwaited) => {
-      if (await checkpoints.takeAwaited(request, isAwaited))
+      const taken = await checkpoints.takeAwaited(request, isAwaited);
+      if (taken !== null)
         void requests.due
           .afterSnapshot()
           .then((wasDue) =>
             onEvent({ type: 'task-marked', task, fencingToken, progress: null, ...(wasDue && { wasDue }) }),
           );
+      return taken?.ok === true;
     });
   }
 

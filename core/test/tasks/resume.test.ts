@@ -115,7 +115,6 @@ it('leaves alone the paths that no later execution will use', () => {
     'rows_09.03.2027_1405.csv',
     `metrics-${startedMs + 1_000}000000.csv`,
     'rows-4711.csv',
-    'mlruns/0/0f8fad5bd9cb469fa16570867728950e/artifacts/model',
     'fit/version_3/metrics.csv',
   ];
   const others = [
@@ -124,6 +123,7 @@ it('leaves alone the paths that no later execution will use', () => {
     'out/2027-03-09T11-40.csv',
     'part-1700000000',
     'part-7',
+    'out/0f8fad5b-d9cb-469f-a165-70867728950e.csv',
   ];
   const origin = { startedMs, createdMs: startedMs + 2_000, pids: [7, 4711] };
   expect([...own, ...others].filter((path) => belongsToExecution(path, origin))).toEqual(own);
