@@ -204,11 +204,24 @@ const DOUBTFUL_VALUE =
   /PRIVATE KEY|:\/\/[^\s/]+@|\b(password|pwd|secret|token|sig|signature|key)"?\s*[=:]|^(Bearer|Basic) |^(?=.*\d)(?=.*[a-z])[a-z\d+=]{24,}$/i;
 const PATH = /^[~.]*\/[\w.-]+\/[\w./-]*$|^\/[a-z.]*$/;
 
+/** Pairs of a name and a value that only sound like a credential: a token of a tokenizer, a column, and the name of a file. */
+const PLAIN_SETTINGS: readonly (readonly [RegExp, RegExp])[] = [
+  [/(^|_)(BOS|EOS|EOT|PAD|UNK|SEP|CLS|MASK|STOP|START|END)_TOKEN$/i, /^(<[|/]?[a-z_]+\|?>|\[[A-Z]+\])$/],
+  [/^(SORT|ORDER|GROUP|JOIN|PARTITION|INDEX|LABEL|TEXT|TARGET|METRIC)_(BY_)?KEY$/i, /^[a-z]{1,15}([_./][a-z]{1,15})*$/],
+  [/_(FILE|PATH)$/i, /^([\w.-]+\/)*[\w.-]+\.(txt|jsonl?|[ct]sv|ya?ml|toml|bin|npy|pkl|pem|key)$/],
+];
+
+export const isPlainSetting = (name: string, value: string): boolean =>
+  PLAIN_SETTINGS.some(([names, values]) => names.test(name) && values.test(value));
+
 /** True if no upload may send this variable unless the user has said so. */
 export const mayBeSecretVariable = (name: string, value: string): boolean =>
   DOUBTFUL_VALUE.test(value) ||
   KNOWN_TOKEN.test(value) ||
-  (DOUBTFUL_NAME.test(name) && !/^(true|false|yes|no|\d{0,3})$/i.test(value) && !PATH.test(value));
+  (DOUBTFUL_NAME.test(name) &&
+    !/^(true|false|yes|no|\d{0,3})$/i.test(value) &&
+    !PATH.test(value) &&
+    !isPlainSetting(name, value));
 
 /** True if a task or a call may not contain this value unless the user insists. A shorter one would match by chance. */
 export const isProtectedValue = (name: string, value: string): boolean =>

@@ -18,7 +18,8 @@ if TYPE_CHECKING:
 
 OWN_FOLDER = os.path.dirname(os.path.dirname(os.path.realpath(__file__)))
 ROOT, STANDARD = os.path.dirname(OWN_FOLDER), os.path.dirname(os.__file__)
-MARKER_FOLDER = os.path.dirname(os.environ.get("SYNKTI_RESULT_FILE", ""))
+# No variable leads there, because a child can get an environment of its own. See agent/tasks/execution/execution-folders.ts.
+MARKER_FOLDER = os.path.join(os.path.dirname(ROOT), "marker")
 PROGRAM_PID = int(os.environ.get("SYNKTI_PROGRAM_PID", "0"))
 # These read a variable because the project has told them to.
 SETTINGS = {"click", "configargparse", "decouple", "dotenv", "dynaconf", "environ", "environs", "envparse"}
@@ -35,6 +36,8 @@ children: dict[str, list[str]] = {}
 # A path that has none of these names is not left out.
 top_names: set[str] = set()
 written: set[str] = set()
+# The task has started these files anew, where a plain run would have added to them.
+extended: set[str] = set()
 busy: set[int] = set()
 clear_folders: tuple[str, ...] = ()
 opened = 0
@@ -49,9 +52,14 @@ def stop(kind: str, name: str, frame: FrameType) -> None:
         text = f"{reader} reads the variable {name}, which your shell sets.\n"
         text += f"Add --env {name}, or --secret {name} for a credential. To go without it, add --without {name}."
     else:
-        verb = "writes and reads" if written.intersection(ancestors(name)) else "uses"
-        text = f"{reader} {verb} {shown(name)}, which was not sent.\n"
-        text += "Pass it or its folder to --data if it is an input, or else to --without."
+        verb = {"list": "lists", "entry": "lists the folder of"}.get(kind, "uses")
+        text = f"{reader} {verb} {shown(name)}, which was not sent."
+        if written.intersection(ancestors(name)):
+            text += " The program also creates something there."
+        if name.startswith(ROOT + "/") and not shown(name).startswith("/"):
+            text += "\nPass it or its folder to --data if it is an input, or else to --without."
+        else:
+            text += "\nIt lies outside the folder that was sent. To go without it, pass it to --without."
     text = f"The task stopped, because {text}"
     for action in (
         lambda: sys.stdout.flush(),
@@ -68,7 +76,7 @@ def stop(kind: str, name: str, frame: FrameType) -> None:
 
 def append(name: str, text: str, flags: int = 0) -> None:
     """Adds to a file that agent/tasks/execution/missed-inputs.ts reads."""
-    if MARKER_FOLDER:
+    if os.path.isdir(MARKER_FOLDER):
         file = os.open(f"{MARKER_FOLDER}/{name}", os.O_WRONLY | os.O_CREAT | os.O_APPEND | flags, 0o644)
         os.write(file, os.fsencode(text))
         os.close(file)
@@ -162,6 +170,7 @@ def shown(path: str) -> str:
 def forget(path: str) -> None:
     """The program deletes this path, so a plain run would lack it too."""
     paths.pop(path, None)
+    extended.discard(path)
     for name in children.pop(path, []):
         forget(f"{path}/{name}")
 
@@ -194,11 +203,13 @@ def only_prepares(frame: FrameType, path: str) -> bool:
     return False
 
 
-def check(given: Any, use: str) -> None:
-    """Reports a path that is left out, and that the task has not created. `use` is "open", "test", "list", or "match"."""
+def check(given: Any, use: str, kind: str = "path") -> None:
+    """Reports a path that is left out, and that the task has not replaced. `use` is "open", "test", "list", or "match"."""
     path = os.path.realpath(os.fsdecode(given))
     nearest = next((one for one in ancestors(path) if one in paths), None)
-    if nearest is None or (nearest != path and "unlisted" not in paths[nearest]) or os.path.lexists(path):
+    if nearest is None or (nearest != path and "unlisted" not in paths[nearest]):
+        return
+    if os.path.lexists(path) and not (use == "open" and path in extended):
         return
     import re
 
@@ -214,7 +225,7 @@ def check(given: Any, use: str) -> None:
     if "own" in paths[nearest] and (use == "list" or not is_own(caller)):
         return
     if use != "test" or not only_prepares(caller, path):
-        report("path", path, caller)
+        report(kind, path, caller)
 
 
 def on_path(given: Any, use: str = "open") -> None:
@@ -229,7 +240,7 @@ def on_listing(given: Any) -> None:
         # Tools look through the folders from which Python imports, for plugins, tests, and code to record.
         if folder in paths or (caller and is_own(caller)) or folder not in map(os.path.realpath, [ROOT, *sys.path]):
             for name in ["", *children.get(folder, [])]:
-                check(f"{folder}/{name}", "list")
+                check(f"{folder}/{name}", "list", "entry" if name else "list")
 
 
 def on_pattern(*pieces: Any) -> None:
@@ -267,14 +278,23 @@ def on_command(command: Any) -> None:
                 on_pattern(word) if "*" in word and "/" in word else on_path(word)
 
 
-def on_write(given: Any) -> None:
-    written.update(ancestors(os.path.realpath(os.fsdecode(given))))
+def on_write(given: Any, flags: int = os.O_TRUNC) -> None:
+    """Only a write that empties a file replaces it. After any other, a read would also get the old content."""
+    path = os.path.realpath(os.fsdecode(given))
+    written.update(ancestors(path))
+    if flags & (os.O_TRUNC | os.O_EXCL):
+        extended.discard(path)
+    elif not os.path.lexists(path):
+        extended.add(path)
+    # Reads from an open file raise no event.
+    if flags & os.O_RDWR and path in extended and not path.endswith("lock"):
+        check(path, "open")
 
 
 def on_open(path: Any, flags: int) -> None:
     """Also learns folders without any path that is left out, so that a loop over their files costs less."""
     global clear_folders
-    on_write(path) if flags & (os.O_WRONLY | os.O_CREAT) else on_path(path)
+    on_write(path, flags) if flags & (os.O_WRONLY | os.O_CREAT) else on_path(path)
     parts = os.fsdecode(path).split("/")
     for folder in ("/".join(parts[:end]) + "/" for end in range(1, len(parts))):
         real = os.path.realpath(folder)
@@ -301,6 +321,7 @@ EVENTS: dict[str, Callable[..., object]] = {
     "os.system": on_command,
     "subprocess.Popen": lambda _, words, folder, __: folder is None and on_command(words),  # type: ignore[func-returns-value]
     "os.mkdir": lambda path, *_: on_write(path),
+    "os.rename": lambda _, path, *__: extended.discard(os.path.realpath(os.fsdecode(path))),
     "os.remove": lambda path, *_: forget(os.path.realpath(path)),
     "shutil.rmtree": lambda path, *_: forget(os.path.realpath(path)),
     "os.chdir": on_chdir,

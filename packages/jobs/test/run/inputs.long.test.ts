@@ -83,6 +83,51 @@ it.each([
 });
 
 it.each([
+  ['sqlite3.connect(":memory:").execute("attach database \'a.db\' as r")', 'before: a.db'],
+  ['sqlite3.connect(":memory:").execute("attach ? as r", ["a.db"])', 'before: a.db'],
+  ['if 0: raise OSError("delete \'a.db\' first")', 'runs'],
+  ['f = open("a.db", "a+")\nf.seek(0)\nf.read()', 'task: a.db'],
+  ['open("a.db", "a").close()\nopen("a.db").read()', 'task: a.db'],
+  ['p = Path("a.db")\np.touch()\np.read_text()', 'task: a.db'],
+  ['for _ in "12": open("a.db", "a").write("x")\ngetsize("a.db")', 'runs'],
+  ['for mode in "awar": open("a.db", mode).close()', 'runs'],
+])('tells a read from a write in %j', async (code, wanted) => {
+  expect(await outcome(code, IGNORED)).toBe(wanted);
+});
+
+it('tells the node of a miss in a child with its own environment', async () => {
+  const code = 'subprocess.run([sys.executable, "-c", "import os; os.path.exists(\'da\' + \'ta\')"], env={})';
+  const { marker } = runPlanned(await planOf(code, IGNORED));
+  expect(readFileSync(join(marker, 'problem'), 'utf8')).toContain('uses data, which was not sent');
+});
+
+it.each([
+  'env = dict(os.environ)\n{k: env.get(k.upper()) for k in {"lr": 1}}',
+  'env = {**os.environ}\nenv.get("lr".upper())',
+])('tells that %j reads a copy of the variables', async (code) => {
+  inShell({ LR: '0.5' });
+  expect(await outcome(code, {})).toBe('before: LR');
+});
+
+it('tells that a parent of the script lies outside the project', async () => {
+  const code = 'p = Path(__file__).resolve().parent.parent / "shared.json"\np.exists()';
+  expect(await outcome(code, { 'shared.json': '' }, { inside: 's' })).toBe('task: ../shared.json');
+});
+
+it('tells of a listing, and suggests no variable for a key or a mode', async () => {
+  inShell({ LR: '0.5', W: '1' });
+  const plan = await planOf('x = {"lr": 1}\nopen("out", "w")\nos.listdir()', { '.gitignore': 'sets/', 'sets/a': '' });
+  const advice = await runPlanned(plan).advice();
+  expect(advice?.text).toContain('a.py lists the folder of sets/');
+  expect(advice?.changes).toEqual({ data: [join(plan.project.root, 'sets')] });
+});
+
+it('tells how to pass the variables of a .env with a credential', async () => {
+  const plan = await planOf('load_dotenv()', { '.env': 'API_TOKEN=open-sesame\nSEED=7' });
+  expect(plan.advice.find(({ refusal }) => refusal)?.changes).toEqual({ secret: ['API_TOKEN'], env: ['SEED'] });
+});
+
+it.each([
   ['def save(p): os.path.exists(p)', 'save("results/r.json")', 'runs'],
   ['def fetch(p): os.path.exists(p)', 'fetch("data/a.txt")', 'task: data/'],
   ['def scan(): os.listdir("."), os.path.exists(".cache")', 'scan()', 'runs'],

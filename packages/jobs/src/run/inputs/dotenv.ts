@@ -54,9 +54,8 @@ export function dotenvRefusal(draft: Draft, path: string, start: string, reader?
   const isDecided =
     project.has(path) || entry?.reason === 'excluded' || dataPlaces.some((top) => isAtOrBelow(path, top));
   const variables = variablesIn(draft, path);
-  const names = [...variables.keys()].filter(
-    (name) => IGNORES_VARIABLES.test(reader?.text ?? '') || !isGiven(draft, name),
-  );
+  const needsFile = IGNORES_VARIABLES.test(reader?.text ?? '');
+  const names = [...variables.keys()].filter((name) => needsFile || !isGiven(draft, name));
   if (isDecided || names.length === 0) return undefined;
   const without = relative(join(project.root, project.directory), join(project.root, path));
   const text = `${start} ${without}, which is not sent. It sets ${several(names, 20)}.`;
@@ -72,5 +71,21 @@ export function dotenvRefusal(draft: Draft, path: string, start: string, reader?
   const refusal = { without, ...(!isOutside && { sending: changes }) };
   if (secrets.length === 0) return { text, fix, refusal };
   const commands = secrets.map((name) => ['synkti', 'secrets', 'set', name]);
-  return { text, fix: `${fix} To store a secret first:`, refusal, remedy: 'secret-for-dotenv', commands };
+  const advice = {
+    text,
+    fix: `${fix} To store a secret first:`,
+    refusal,
+    remedy: 'secret-for-dotenv' as const,
+    commands,
+  };
+  if (reader === undefined || needsFile) return advice;
+  // No message shows a value, so the command takes the others from the shell.
+  const env = names.filter((name) => !secrets.includes(name));
+  const first =
+    env.length > 0 ? ` For the command below, export ${several(env, 20)} with the values of that file.` : '';
+  return {
+    ...advice,
+    fix: `${fix}${first} To store a secret first:`,
+    changes: { secret: secrets, ...(env.length > 0 && { env }) },
+  };
 }

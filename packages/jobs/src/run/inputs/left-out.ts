@@ -16,14 +16,21 @@ import { readTextOrEmpty } from '../dependencies/environment.ts';
 import type { LeftOut } from '../diagnosis/rule.ts';
 import type { Draft } from '../stages/draft.ts';
 import { outerFolders, outerRoot } from '../surroundings.ts';
-import { tableAt } from '../tables.ts';
+import { tableAt, textsAt } from '../tables.ts';
 import { isWaived } from '../waivers.ts';
 import { type Source, sourceOf } from './code-text.ts';
 import { DOTENV_FILE, dotenvRefusal, loadedDotenvFiles, variablesIn } from './dotenv.ts';
 import { type Mention, mentionsIn } from './mentions.ts';
 import * as files from './missed-files.ts';
 import { fileThatNeeds } from './program-files.ts';
-import { isCredential, passedValue, readerFinder, undecidedVariables, variableRefusal } from './variables.ts';
+import {
+  capitalizedNames,
+  isCredential,
+  passedValue,
+  readerFinder,
+  undecidedVariables,
+  variableRefusal,
+} from './variables.ts';
 
 /** A file of these kinds can name further inputs. */
 const SETTINGS = /\.(py|sh|ya?ml|json|toml|ini|cfg|env)$/;
@@ -157,7 +164,7 @@ export function findLeftOut(draft: Draft, sources: readonly Source[], unfitting:
   const known = [...sources, ...furtherSources(draft, dataPlaces, sentValues)];
   const own = mentionsIn(draft, known);
   const readerOf = readerFinder(draft, known, own);
-  const namers = new Map(own.map(({ text, file }) => [text.toUpperCase(), file]));
+  const namers = new Map([...capitalizedNames(known, own), ...own.map(({ text, file }) => [text, file] as const)]);
   const variables = undecidedVariables(draft).map((name): LeftOut => {
     const kind = own.some(({ text }) => text === name) ? 'named' : 'variable';
     return {
@@ -201,10 +208,15 @@ export function findLeftOut(draft: Draft, sources: readonly Source[], unfitting:
       : [];
   });
 
+  // A program that resumes from its working folder also reads what it writes there.
+  const resumesHere = ['checkpoint', 'checkpoint.folder'].some((key) =>
+    textsAt(given, key).some((path) => posix.join(path, '.').replace(/\/$/, '') === '.'),
+  );
   const open = entries.filter(({ path }) => !DOTENV_FILE.test(path) && isOpen(path));
   const inside = [...files.groupEntries(project, open, texts)].map(([path, all]): LeftOut => {
     const named = new Set(all.filter(isInput).slice(0, MAX_SAMPLES).flatMap(mentionsOf));
     const verdict = judge(path, [...named], hasNativeReader);
+    const resumer = [...named].find(({ use, isObserved }) => resumesHere && use === 'write' && !isObserved);
     const [needed] = all.flatMap((entry) => fileThatNeeds(draft, sources, entry) ?? []);
     const namesOf = (one: ScanEntry): string[] =>
       namesAt(
@@ -216,7 +228,7 @@ export function findLeftOut(draft: Draft, sources: readonly Source[], unfitting:
       );
     return {
       ...verdict,
-      reader: needed ?? verdict.reader,
+      reader: needed ?? verdict.reader ?? resumer?.file,
       names: all.flatMap(namesOf),
       without: project.fromDirectory(path),
       refusal: (start) => all[0] && files.refusalInside(draft, path, all[0], start),
@@ -240,7 +252,7 @@ export const certainRefusals = (all: readonly LeftOut[]): Advice[] =>
 
 /**
  * Returns what the program only names. That stops no run, but joins a message that does, so that one answer is enough.
- * @param missed the inputs beside this path count too, unless they are in the program's own folder and of another kind
+ * @param missed the inputs of the same kind beside this path count too
  */
 export function possibleRefusals(all: readonly LeftOut[], missed = ''): Advice[] {
   const { dir, ext } = posix.parse(missed);
@@ -249,7 +261,8 @@ export function possibleRefusals(all: readonly LeftOut[], missed = ''): Advice[]
     !isOutput &&
     !OUTPUT_NAME.test(posix.basename(without)) &&
     posix.parse(without).dir === dir &&
-    (dir !== '' || (ext !== '' && without.endsWith(ext)));
+    posix.parse(without).ext === ext &&
+    dir + ext !== '';
   return all
     .flatMap((one) =>
       one.reader === undefined && (one.namedIn !== undefined || isBeside(one))
@@ -261,8 +274,8 @@ export function possibleRefusals(all: readonly LeftOut[], missed = ''): Advice[]
 
 /** Returns the refusal for the miss at which node-scripts/run/inputs.py has stopped a task, if its log ends with one. */
 export function observedRefusal(all: readonly LeftOut[], tail: string): Advice | undefined {
-  const [, file = '', verb, variable, path = ''] =
-    /^The task stopped, because (.+?) (uses|writes and reads|reads) (?:the variable (\S+), which your|(.+), which was not sent)/m.exec(
+  const [, file = '', verb = '', variable, path = '', writes] =
+    /^The task stopped, because (.+?) (uses|lists the folder of|lists|reads) (?:the variable (\S+), which your|(.+), which was not sent(\. The program also)?)/m.exec(
       tail,
     ) ?? [];
   const has = ({ names }: LeftOut, test: (name: string) => boolean): boolean =>
@@ -270,8 +283,9 @@ export function observedRefusal(all: readonly LeftOut[], tail: string): Advice |
   const found =
     all.find((one) => has(one, (name) => name === (variable ?? path))) ??
     all.find((one) => has(one, (name) => isAtOrBelow(path, name)));
-  return (
-    found &&
-    refusalOf(found, file, 'uses', found.isOutput || (verb === 'writes and reads' && !LIKELY_INPUT.test(path)))[0]
-  );
+  if (found === undefined) return undefined;
+  // The refusal names the whole folder that is left out.
+  const isInside = has(found, (name) => name === posix.dirname(path));
+  const said = verb.startsWith('lists') ? (isInside ? 'lists' : verb) : 'uses';
+  return refusalOf(found, file, said, found.isOutput || (writes !== undefined && !LIKELY_INPUT.test(path)))[0];
 }

@@ -1,4 +1,5 @@
 /** Lists the texts of a program that can name an input, and tells whether the task will observe their use. */
+import { posix } from 'node:path';
 import { readCode } from '../dependencies/imports.ts';
 import type { Draft } from '../stages/draft.ts';
 import { CONFIGURATION, type Source, stringsIn } from './code-text.ts';
@@ -64,6 +65,13 @@ function stringsOf({ path: file, text }: Source): Mention[] {
   });
 }
 
+/** A path in quotes inside a string belongs to another language, such as SQL, whose reads the task cannot observe. */
+function embeddedIn({ text, use, isMessage }: Literal, file: string, observes: boolean): Mention[] {
+  if (isMessage || use !== 'other' || !/\s["']/.test(text)) return [];
+  const isQuoted = (word: string): boolean => text.includes(`'${word}'`) || text.includes(`"${word}"`);
+  return wordsIn(text, file, observes).filter((one) => /[./]/.test(one.text) && isQuoted(one.text));
+}
+
 export function mentionsIn(draft: Draft, sources: readonly Source[]): Mention[] {
   const observes = observesPython(draft);
   const isSetting = ({ path }: Source): boolean => CONFIGURATION.test(path) || /^the variable |\.env$/.test(path);
@@ -78,11 +86,18 @@ export function mentionsIn(draft: Draft, sources: readonly Source[]): Mention[] 
         : found;
     }
     const whole = file === '' ? (draft.program.command[2] ?? '') : readCode(draft.inputs.project, file);
-    const literals = literalsInPython(whole.replace(/^[ \t]*[!%].*/gm, '')).map((one) => ({
-      ...one,
-      file,
-      isObserved: observes,
-    }));
+    const above = (levels: number): string | undefined => {
+      const folder = posix.join(posix.dirname(file), '../'.repeat(Math.max(0, levels)), '.');
+      const back = draft.inputs.project.directory.split('/').flatMap((name) => (/^\.?$/.test(name) ? [] : '..'));
+      return levels > 0 && folder.startsWith('..') ? ['*', ...back, folder].join('/') : undefined;
+    };
+    const found = literalsInPython(whole.replace(/^[ \t]*[!%].*/gm, ''), above);
+    // SQL can also get the name of a database as a parameter.
+    const attaches = found.some((one) => /^\s*attach\s.*\bas\s/is.test(one.text));
+    const literals = found.flatMap((one) => [
+      { ...one, file, isObserved: observes && !(attaches && /\.(db|sqlite3?)$/.test(one.text)) },
+      ...embeddedIn(one, file, observes),
+    ]);
     return [...literals, ...wordsIn(text.match(/(?<=^[ \t]*!).*/gm)?.join('\n') ?? '', file, observes)];
   });
   const plain = (text: string): string =>

@@ -8,11 +8,22 @@ export interface Literal {
   readonly text: string;
   /** What the call or the statement around it does. A `key` selects an entry of a table, or is compared. */
   readonly use: 'read' | 'write' | 'key' | 'other' | 'reads variable' | 'sets variable';
+  /** True if it is meant for people, as an error, a line of a log, or a help text is. */
+  readonly isMessage?: boolean;
 }
 
 const JOINS = /(^|\.)(join|joinpath|\w*Path|str|expanduser|abspath)$/;
 const READS = /(^|\.)([ir]?glob|listdir|scandir|iterdir|walk|(im)?read(_\w+)?|load(txt|mat)?|genfromtxt|connect)$/;
 const WRITES = /(^|\.)(print|m(k|ake)dirs?|(im)?(save|write)\w*|to_\w+|rmtree|remove|unlink)$/;
+
+const MESSAGES =
+  /(Error|Exception|\b(exit|print|write|debug|info|warn(ing)?|error|exception|log|add_argument|option|ArgumentParser))$/;
+
+/** Returns how many folders an expression such as `Path(__file__).parent.parent` goes up from the file's own folder. */
+function levelsUp(expression: string): number {
+  const steps = [...expression.matchAll(/\bparents\[(\d)\]|\b(?:parent|dirname)\b/g)];
+  return expression.includes('__file__') ? steps.reduce((sum, [, index]) => sum + Number(index ?? 0) + 1, -1) : 0;
+}
 
 function childrenOf(node: Node | null): Node[] {
   const all: Node[] = [];
@@ -20,7 +31,11 @@ function childrenOf(node: Node | null): Node[] {
   return all;
 }
 
-export function literalsInPython(code: string): Literal[] {
+/** @param above returns the path of a folder that lies so many levels above that of the file, if it is outside the project */
+export function literalsInPython(
+  code: string,
+  above: (levels: number) => string | undefined = () => undefined,
+): Literal[] {
   const textOf = (node: Node | null | undefined): string => (node ? code.slice(node.from, node.to) : '');
   const isJoin = (node: Node): boolean =>
     node.name === 'CallExpression'
@@ -32,7 +47,7 @@ export function literalsInPython(code: string): Literal[] {
     const inner = textOf(node).replace(/^\w*("""|'''|"|')(.*)\1$/s, '$2');
     if (node.name === 'String') return inner.replace(/\{\w*\}|%\d*[sd]/g, '*');
     if (node.name === 'FormatString') return inner.replace(/\{[^}]*\}/g, '*');
-    if (!isJoin(node)) return /\bhome\(\)$/.test(inner) ? '~' : '*';
+    if (!isJoin(node)) return /\bhome\(\)$/.test(inner) ? '~' : (above(levelsUp(inner)) ?? '*');
     const parts = childrenOf(node.getChild('ArgList') ?? node).filter(({ name }) => name !== 'ArithOp');
     return parts
       .map(pathOf)
@@ -71,8 +86,11 @@ export function literalsInPython(code: string): Literal[] {
         if (isJoin(outer)) node = outer;
         else if (outer.name !== 'ArgList') break;
       }
-      if (node.parent && node.parent.name !== 'ExpressionStatement')
-        found.set(node.from, { text: pathOf(node), use: useOf(node, node.parent) });
+      const { parent } = node;
+      if (!parent || parent.name === 'ExpressionStatement') return;
+      const isMessage =
+        parent.name === 'AssertStatement' || (parent.name === 'ArgList' && MESSAGES.test(textOf(parent.prevSibling)));
+      found.set(node.from, { text: pathOf(node), use: useOf(node, parent), isMessage });
     },
   });
   return [...found.values()];

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { isAbsolute, join, relative } from 'node:path';
 import type { Advice } from '@synkti/client/terminal';
 import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
-import { mayBeSecretVariable } from '@synkti/core/text/credentials';
+import { isPlainSetting, mayBeSecretVariable } from '@synkti/core/text/credentials';
 import type { Draft } from '../stages/draft.ts';
 import { tableAt } from '../tables.ts';
 import { USES_ZONE } from '../time-zone.ts';
@@ -25,9 +25,18 @@ const COPY = /\benviron\.(items|keys|copy)\(|(dict\(|\*\*|for \w+ in )(os\.)?env
 /** Guesses whether a variable holds a credential, from its name or from its value, such as a URL with a login or a query. */
 export const isCredential = (name: string, value = ''): boolean =>
   (/TOKEN|KEY|SECRET|PASS|CREDENTIAL|WEBHOOK|COOKIE|PRIVATE|AUTH(?!OR$)|(^|_)(DSN|PWD|PAT)$/i.test(name) &&
-    !/TOKENS|TOKENIZER|PASSES/i.test(name)) ||
+    !/TOKENS|TOKENIZER|PASSES/i.test(name) &&
+    !isPlainSetting(name, value)) ||
   /:\/\/.*[@?]/.test(value) ||
   mayBeSecretVariable(name, value);
+
+/** Returns the names that a file can make of its literals, as in `getenv(key.upper())`, each with that file. */
+export function capitalizedNames(sources: readonly Source[], mentions: readonly Mention[]): [string, string][] {
+  const capitalizes = ({ text }: Source): boolean =>
+    /\.upper\b|to_?upper/i.test(text) && /environ|getenv|process\.env/i.test(text);
+  if (!sources.some(capitalizes)) return [];
+  return mentions.flatMap(({ text, file }) => (/^[a-z]\w+$/.test(text) ? [[text.toUpperCase(), file]] : []));
+}
 
 /** Returns a function that finds the file which reads a variable by a literal, or in a way that the task cannot observe. */
 export function readerFinder(draft: Draft, sources: readonly Source[], mentions: readonly Mention[]) {
@@ -35,6 +44,8 @@ export function readerFinder(draft: Draft, sources: readonly Source[], mentions:
   const isSeen = (source: Source): boolean =>
     observesPython(draft) && (isPython(source) || (/\.ya?ml$/.test(source.path) && source.text.includes('oc.env')));
   const takesAny = sources.some((one) => COPY.test(one.text) || (!isSeen(one) && COMPUTED_READ.test(one.text)));
+  const copiers = sources.filter(({ text }) => COPY.test(text));
+  for (const [name, file] of capitalizedNames(copiers, mentions)) names.set(name, file);
   const assigned = mentions.flatMap(({ use, text }) => (use === 'sets variable' ? text : []));
   for (const { use, text, file } of mentions) {
     if (use === 'reads variable' && !assigned.includes(text)) names.set(text, file);
