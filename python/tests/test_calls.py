@@ -14,6 +14,7 @@ from synkti._calls.pace import Pace, calls_to_keep, split
 from synkti._calls.packing import Packer
 from synkti._calls.project import pin_requirement, warn_about_versions
 from synkti._calls.script import Script
+from synkti._calls.seeds import Seeds
 from synkti._calls.worker import SegmentReader
 from synkti._calls.worker import run as run_call
 
@@ -23,7 +24,7 @@ def make_all(packer, calls):
     loaded = (
         Script("/absent", "/absent").load(io.BufferedReader(SegmentReader(call.segments, packs))) for call in calls
     )
-    return [pickle.loads(run_call(call.function, call.args, call.kwargs, call.tokens)[1]) for call in loaded]
+    return [pickle.loads(run_call(call, call.args, Seeds(""))[1]) for call in loaded]
 
 
 @pytest.mark.parametrize("large", [bytearray(5 << 20), [str(n) for n in range(200_000)]], ids=["buffer", "objects"])

@@ -149,10 +149,11 @@ def create(prefix: str) -> None:
     write(join(packages, f"{MODULE}.pth"), HOOK.encode())
     write(join(packages, "pip.py"), PIP_STAND_IN.encode())
     # A command can replace PYTHONPATH, or tell Python to ignore it.
-    os.symlink(join(dirname(realpath(__file__)), "lib", f"{INPUTS}.py"), join(packages, f"{INPUTS}.py"))
-    write(
-        join(packages, f"{INPUTS}.pth"), f"import sys; sys.version_info < (3, 8) or __import__('{INPUTS}')\n".encode()
-    )
+    observer = join(dirname(realpath(__file__)), "lib", f"{INPUTS}.py")
+    if exists(observer):
+        os.symlink(observer, join(packages, f"{INPUTS}.py"))
+        line = f"import sys; sys.version_info < (3, 8) or __import__('{INPUTS}')\n"
+        write(join(packages, f"{INPUTS}.pth"), line.encode())
     use_cached_models(packages)
     if is_mirrored:
         mirror(shared, prefix, packages)

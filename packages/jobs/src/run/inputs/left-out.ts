@@ -72,7 +72,7 @@ function judge(
   );
   return {
     reader: (certain ?? unseen)?.file,
-    namedIn: (read[0] ?? (mayBeOutput === isOutput ? other[0] : undefined))?.file,
+    namedIn: (read[0] ?? (isOutput || (!mayBeOutput && write.length === 0) ? other[0] : undefined))?.file,
     isOutput,
   };
 }
