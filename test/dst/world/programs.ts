@@ -275,8 +275,8 @@ export class Programs {
       task: taskKey(program.spec),
       fencingToken: program.fencingToken,
       progress,
-      // Every other execution acts like a program that saves when `synkti.checkpoint.due` says so.
-      ...(program.fencingToken % 2 === 1 && { wasDue: true }),
+      // Like a program that asks `synkti.checkpoint.due`, this one does not save again at SIGTERM.
+      ...(program.behavior.reaction?.savesOn === 'notification' && { wasDue: true }),
     });
   }
 
