@@ -29,6 +29,9 @@ def note(name, text=""):
     with open(os.environ["LAB"] + "/" + name + rank, "a") as file: file.write(str(text))
 def steps():
     for step in itertools.count(1) if os.environ["SYNKTI_FENCING_TOKEN"] == "1" else []:
+        # Ranks wait for each other at each step, as they do for their gradients.
+        note(f"step{step}-")
+        while rank and not os.path.exists(f"{os.environ['LAB']}/step{step}-{1 - int(rank)}"): time.sleep(0.005)
         if step == 3: note("runs")
         time.sleep(0.05 if rank == "1" else 0.02)
         yield step
@@ -53,16 +56,10 @@ for step in steps():
         save(type("Slow", (), {"__reduce__": lambda _: time.sleep(0.3) or (int, (step,))})(), key=2)
 `;
 
+// Without a notification, the node makes the same stop as at a cancellation or a time limit.
 it.for([[[]], [['--notify', 'none']]] as const)('saves all keys once at a notice with %j', async ([flags]) => {
   const { code, out, said } = await interrupted(TWO_KEYS, [...flags, 'a.py']);
   expect([code, out], said).toEqual([0, `0 0\n${noted('saves')} ${noted('saves')}\n`]);
-});
-
-it('saves before the time limit stops the program', async () => {
-  lab.write({ 'a.py': START + TWO_KEYS });
-  expect((await run('fit', '--time-limit', '1s', 'a.py')).code).toBe(1);
-  lab.write({ 'a.py': `${START}print(load(0, key=2))` });
-  expect((await run('again', '--continue', 'fit')).out).toBe(`${noted('saves')}\n`);
 });
 
 const RANKS = ['sh', '-c', 'RANK=1 python3 a.py & RANK=0 python3 a.py; wait $!'];
