@@ -16,6 +16,7 @@ import { readAlarms } from './alarms.ts';
 import { callerOf, type Handlers, within } from './calls.ts';
 import { type ClientConfig, type Credentials, clientOptions, clientPool } from './client.ts';
 import { ec2Calls, ec2Client } from './ec2.ts';
+import { listingDigest } from './listing-digest.ts';
 import { startFunction } from './post.ts';
 import { regional } from './regions.ts';
 import { putText, readText, s3Calls, s3Client } from './s3.ts';
@@ -62,6 +63,7 @@ export function createCloud(
         return startFunction(config, helper, { slot }, abortSignal);
       },
     }),
+    listingDigest: (urls: readonly string[]) => listingDigest(s3(), urls),
     /**
      * Reads the text of a secret. Controllers cannot request this call, because they do not need keys.
      *

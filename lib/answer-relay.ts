@@ -191,8 +191,7 @@ function advise(relay: AnswerRelay, { cluster, affinity }: AnswerRelayProps): st
   // A plain container or a process can be an engine too.
   const servers = cluster._workloads.filter(({ _modelServer }) => _modelServer !== undefined);
   const engines = servers.length > 0 ? servers : [cluster._props.workload];
-  const [targets] = relay.targetGroups;
-  if (targets !== undefined) report(relay, publicModelProblems(relay, targets, engines, true));
+  for (const one of relay._registered) report(relay, publicModelProblems(relay, one, engines, true));
   const delayMs = deregistrationDelayMs(relay.targetGroups);
   if (delayMs === undefined || delayMs >= DRAIN_TIME.toMilliseconds()) return [];
   const minutes = DRAIN_TIME.toMinutes();

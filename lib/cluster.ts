@@ -20,7 +20,7 @@ import type { ISynktiCluster, SynktiClusterProps } from './cluster-props.ts';
 import { readSecretsPermission } from './cluster-secrets.ts';
 import { Deployment } from './deployment.ts';
 import { clusterRule } from './events.ts';
-import { type FailoverOptions, reconcileInterval, withStartTimeouts } from './failover.ts';
+import { drainTimes, type FailoverOptions, reconcileInterval, withStartTimeouts } from './failover.ts';
 import { Fallback } from './fallback/fallback.ts';
 import type { ProofWait } from './fallback/proof.ts';
 import { bucketContents, type ChosenTypes, chosenTypes, slotsResource } from './fallback/slots.ts';
@@ -52,6 +52,7 @@ import { clusterBucket, gossipKey, keepBucket, keepsTasks, LOG_RETENTION } from 
 import { expireTasks, grantSubmit, reconcilerTaskPermissions, taskPermissions } from './tasks.ts';
 import { validateCluster } from './validation/cluster.ts';
 import { ALARM, CLUSTER, checkScaling, LOAD_BALANCING, WORKLOAD } from './validation/cluster-types.ts';
+import type { Registration } from './validation/facts.ts';
 import { report } from './validation/finding.ts';
 import { requestMs } from './validation/targets.ts';
 import { checkTypes } from './validation/types.ts';
@@ -100,6 +101,8 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
   /** @internal */
   public readonly _workloads: Workload[] = [];
   /** @internal */
+  public readonly _registered: Registration[] = [];
+  /** @internal */
   public readonly _engines = new RelayedEngines();
   /** @internal */
   public readonly _deployment: Deployment;
@@ -111,7 +114,6 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
   readonly #policy: iam.Policy;
   readonly #metrics: ClusterMetrics | undefined;
   readonly #fallbackMetrics: FallbackMetrics;
-  readonly #registered: { readonly targets: elbv2.ITargetGroup; readonly workload: Workload }[] = [];
   readonly #scaling: Scaling[] = [];
   readonly #boot = new BootContents();
   readonly #targetPermissions: TargetPermissions;
@@ -294,7 +296,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
       machine,
       subnets: this.#nodeSubnets,
       workloads: this._workloads,
-      registered: this.#registered,
+      registered: this._registered,
       scaling: this.#scaling,
       deployment: this._deployment,
       spec: () => this.#spec(),
@@ -420,9 +422,10 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
       workload,
       logBucket: this.#bucket,
     });
-    if (bound.targets !== undefined) this.#register(bound.targets, workload);
+    if (bound.targets !== undefined) this.#register({ targets: bound.targets, workload, isPublic: bound.isPublic });
     if (bound.loadBalancer && bound.targetGroup) this._deployment.addOwnBalancer(workload.name, bound.targetGroup);
-    addPermissions(this.#policy, ...this.#boot.add(scope, workload, this.#bucket));
+    const { permissions, objects } = this.#boot.add(scope, workload, this.#bucket);
+    addPermissions(this.#policy, ...permissions);
     allowPeerPorts(this.securityGroup, workload.name, workload._options.peerPorts);
     const tasks = workload._tasks;
     if (tasks !== undefined) {
@@ -432,7 +435,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
       if (keepsTasks(this._props, workload)) keepBucket(this, this.#bucket);
     }
     const targetGroupArns = bound.targets === undefined ? [] : [bound.targets.targetGroupArn];
-    const written = this.#access.add(scope, workload, targetGroupArns);
+    const written = { ...this.#access.add(scope, workload, targetGroupArns), ...(objects.length > 0 && { objects }) };
     this.#variables.add(scope, withBalancerHealthPort(written, bound.targets));
     this._workloads.push(workload);
     this._engines.add(workload, bound);
@@ -452,9 +455,10 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
       subnets: this.#nodeSubnets,
       workloads: this.#variables.workloads.map((written) => this._engines.withFlag(written)),
       failover: withStartTimeouts(this.#failover, this._workloads),
+      drainTimes: drainTimes(this.#failover, this._workloads),
       deployment: this._deployment.written,
       trialTime: this._deployment.options.trialTime,
-      requestMs: requestMs(this.#registered),
+      requestMs: requestMs(this._registered),
       secret: this.gossipKey,
       bucket: this.bucket,
       logGroup: this._props.workloadLogGroup,
@@ -462,9 +466,10 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
   }
 
   /** Let agents register their nodes, and let the load balancer reach the nodes. */
-  #register(targets: elbv2.ITargetGroup, workload: Workload): void {
+  #register(registration: Registration): void {
+    const { targets, workload } = registration;
     this.targetGroups.push(targets);
-    this.#registered.push({ targets, workload });
+    this._registered.push(registration);
     this.#targetPermissions.add(targets.targetGroupArn);
     this._deployment.addTargets(workload.name, targets);
     if (targets instanceof elbv2.ApplicationTargetGroup && workload.port !== undefined) {

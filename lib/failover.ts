@@ -36,7 +36,7 @@ export interface FailoverOptions {
    * Time limit for a drain without an interruption notice, such as in a rolling update. After a notice, the time of the
    * interruption is the limit. Raise it if requests take longer.
    *
-   * @default Duration.minutes(2)
+   * @default - 2 minutes; 10 minutes with `longRequests`, except for a sick node, a rejected version, and a deletion
    */
   readonly drainTime?: Duration;
   /**
@@ -88,6 +88,20 @@ export function withStartTimeouts(options: FailoverOptions, workloads: readonly 
   if (options.bootTimeout !== undefined || needed.length === 0) return options;
   // The extra minute lets the workload reach its own timeout and report the cause before its node is replaced.
   return { ...options, bootTimeout: Duration.millis(Math.max(...needed)).plus(Duration.minutes(1)) };
+}
+
+const DRAIN_TIME = Duration.minutes(2);
+/** With `longRequests`, this is the default for how long a request may be silent, and for how long a planned drain waits. */
+export const LONG_REQUEST_TIME = Duration.minutes(10);
+
+/** @returns `hurried` is for the drains that need not wait for long requests, and is undefined if it equals `planned` */
+export function drainTimes(
+  { drainTime }: FailoverOptions,
+  workloads: readonly Workload[],
+): { readonly planned: Duration; readonly hurried?: Duration } {
+  const isLong = workloads.some(({ _options }) => _options.longRequests === true);
+  if (drainTime !== undefined || !isLong) return { planned: drainTime ?? DRAIN_TIME };
+  return { planned: LONG_REQUEST_TIME, hurried: DRAIN_TIME };
 }
 
 const RECONCILE_INTERVAL = Duration.minutes(5);

@@ -79,6 +79,8 @@ export interface BoundFiles {
   /** Returns commands that fill an existing folder. */
   readonly fetch: (region: string, folder: string) => readonly string[];
   readonly needsUnzip: boolean;
+  /** The URL of the objects, if they can change without a deployment. */
+  readonly url?: string;
   readonly permissions: readonly Permission[];
 }
 
@@ -89,27 +91,31 @@ function fromBucket(bucket: s3.IBucket, prefix: string): BoundFiles {
       `retry aws s3 sync --only-show-errors --region ${region} ${quote(`${url}/`)} ${quote(folder)}`,
     ],
     needsUnzip: false,
+    url,
     permissions,
   };
 }
 
-/** Returns the URL of the objects with a prefix, and the permissions to read exactly them. */
+/** Returns the URL of the objects with a prefix, and the permissions to read exactly them. Those include `toList`. */
 export function readObjects(
   bucket: s3.IBucket,
   prefix: string,
-): { readonly url: string; readonly permissions: readonly Permission[] } {
+): { readonly url: string; readonly permissions: readonly Permission[]; readonly toList: Permission } {
   const folderKey = `${trimSlashes(prefix)}/`;
+  const toList = (): Permission =>
+    allow(null, ['s3:ListBucket'], [bucket.bucketArn], {
+      conditions: { StringLike: { 's3:prefix': `${folderKey}*` } },
+    });
   return {
     url: `s3://${bucket.bucketName}/${trimSlashes(prefix)}`,
     permissions: [
       allow(null, ['s3:GetObject'], [bucket.arnForObjects(`${folderKey}*`)], {
         wildcards: "The names of the workload's files are unknown. All have the prefix.",
       }),
-      allow(null, ['s3:ListBucket'], [bucket.bucketArn], {
-        conditions: { StringLike: { 's3:prefix': `${folderKey}*` } },
-      }),
+      toList(),
       ...decryptPermissions(bucket),
     ],
+    toList: toList(),
   };
 }
 

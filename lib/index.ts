@@ -8,7 +8,13 @@ export { type FailoverOptions, RebalancePolicy } from './failover.ts';
 export { FileSource, type WorkloadFiles } from './files.ts';
 export type { InstanceRequirements } from './instance-requirements.ts';
 export type { TaskSize } from './instance-sizes.ts';
-export { type ListenerOptions, LoadBalancing, type OwnBalancerOptions, type TargetOptions } from './load-balancing.ts';
+export {
+  type ExistingBalancerOptions,
+  type ListenerOptions,
+  LoadBalancing,
+  type OwnBalancerOptions,
+  type TargetOptions,
+} from './load-balancing.ts';
 export type { MachineOptions, ProxyOptions } from './machine.ts';
 export { type QueueScalingOptions, Scaling, type ScalingOptions, type SqsScalingOptions } from './scaling.ts';
 export * from './submit-task.ts';

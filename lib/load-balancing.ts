@@ -11,6 +11,7 @@ import {
   Validations,
 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
+import { LONG_REQUEST_TIME } from './failover.ts';
 import { addRule } from './listener-rule.ts';
 import { closeUnprotectedPaths, isPublicListener, protectedConditions } from './model-paths.ts';
 import { duration } from './validation/cdk-types.ts';
@@ -32,11 +33,11 @@ import type { CommandHealthCheck, HealthCheck } from './workload-options.ts';
 export interface TargetOptions {
   /**
    * Time that the load balancer waits for requests in flight after a node deregisters. A workload that still has
-   * connections gets its stop signal up to 10 seconds earlier, so that it can close them. On Spot nodes, it must be
-   * shorter than the two minutes of an interruption notice. If you set it, an interrupted node deregisters early
+   * connections gets its stop signal up to 10 seconds earlier, so that it can close them. On Spot nodes without
+   * `longRequests`, it must be shorter than the two minutes of an interruption notice. If you set it, an interrupted node deregisters early
    * enough for requests of that length, so it waits less for its replacement.
    *
-   * @default - 115 seconds; 15 minutes for an `AnswerRelay`
+   * @default - 115 seconds; 10 minutes with `longRequests`; 15 minutes for an `AnswerRelay`
    */
   readonly deregistrationDelay?: Duration;
   /**
@@ -66,8 +67,19 @@ export interface OwnBalancerOptions extends TargetOptions {
   readonly certificates?: acm.ICertificate[];
 }
 
+/** Facts about an existing load balancer. */
+export interface ExistingBalancerOptions {
+  /**
+   * Whether requests from the internet reach the load balancer. Synthesis needs this to protect a model behind a load
+   * balancer that the app imports. It does not change the load balancer.
+   *
+   * @default - the scheme of the load balancer if the app creates it; otherwise, it may be public
+   */
+  readonly internetFacing?: boolean;
+}
+
 /** A rule on an existing listener. */
-export interface ListenerOptions extends TargetOptions {
+export interface ListenerOptions extends TargetOptions, ExistingBalancerOptions {
   /** Priority of the rule, from 1 to 50,000. The listener evaluates the lowest number first. */
   readonly priority: number;
   /**
@@ -92,9 +104,11 @@ const LISTENER = having('listenerArn', 'an elbv2.IApplicationListener');
 const LISTENER_OPTIONS = objectOf<ListenerOptions>({
   priority: required(number),
   conditions: required(listOf(having('renderRawCondition', 'an elbv2.ListenerCondition'))),
+  internetFacing: boolean,
   ...TARGET_OPTIONS,
 });
 const TARGET_GROUP = having('targetGroupArn', 'an elbv2.ITargetGroup');
+const EXISTING_BALANCER = objectOf<ExistingBalancerOptions>({ internetFacing: boolean });
 
 /** The ranges that AWS accepts. The lower ends are also our defaults, because they detect a failed node soonest. */
 const CHECK_TIMEOUT_S = [2, 120] as const;
@@ -132,12 +146,13 @@ export class LoadBalancing {
       const [balancerId, listenerId] = idsOf(listener);
       // A target group can belong to only one load balancer.
       const targetGroup = nodeTargets(scope, `Targets-${balancerId}`, vpc, workload, withDelay(options, context));
-      const conditions = protectedConditions(scope, listener, workload, options.conditions);
+      const isPublic = isPublicListener(listener, options.internetFacing);
+      const conditions = protectedConditions(scope, isPublic, workload, options.conditions);
       // An update creates new rules before it deletes old ones, and each priority can have only one rule. So the ID
       // follows the priority, and a rule that keeps its priority is updated in place.
       const rule = { listener, priority: options.priority, conditions, targetGroups: [targetGroup] };
       addRule(cluster, `Rule-${listenerId}-${options.priority}`, rule, workload.name);
-      return { targetGroup, targets: targetGroup, isPublic: isPublicListener(listener) };
+      return { targetGroup, targets: targetGroup, isPublic };
     });
   }
 
@@ -146,12 +161,14 @@ export class LoadBalancing {
    * delay. If you import the target group or use a Network Load Balancer, allow the load balancer with
    * `cluster.connections.allowFrom(...)`.
    */
-  public static targetGroup(targets: elbv2.ITargetGroup): LoadBalancing {
-    checkTypes('LoadBalancing.targetGroup', targets, TARGET_GROUP);
-    return new LoadBalancing(() => ({
-      targets,
-      ...(targets instanceof elbv2.ApplicationTargetGroup ? { targetGroup: targets } : {}),
-    }));
+  public static targetGroup(targets: elbv2.ITargetGroup, options: ExistingBalancerOptions = {}): LoadBalancing {
+    checkTypes('LoadBalancing.targetGroup', targets, TARGET_GROUP, 'The first argument');
+    const findings = checkTypes('LoadBalancing.targetGroup', options, EXISTING_BALANCER);
+    return new LoadBalancing(({ scope }) => {
+      report(scope, within('LoadBalancing.targetGroup', findings));
+      const targetGroup = targets instanceof elbv2.ApplicationTargetGroup ? { targetGroup: targets } : {};
+      return { targets, ...targetGroup, isPublic: options.internetFacing };
+    });
   }
 
   /** Use no load balancer. */
@@ -225,7 +242,7 @@ class OwnBalancer extends Construct {
       vpcSubnets: { ...(internetFacing ? { subnetType: ec2.SubnetType.PUBLIC } : props.subnets), onePerAz: true },
       dropInvalidHeaderFields: true,
       // Without streaming, an answer sends nothing until it is complete, so the default of a minute would cut it off.
-      ...(props.workload._options.longRequests === true ? { idleTimeout: Duration.minutes(10) } : {}),
+      ...(props.workload._options.longRequests === true ? { idleTimeout: LONG_REQUEST_TIME } : {}),
     });
     this.targetGroup = nodeTargets(this, 'Targets', props.vpc, props.workload, props);
     this.listener = this.#listen(props, internetFacing);
@@ -299,6 +316,9 @@ class OwnBalancer extends Construct {
 /** A drain waits for requests until at most 17 s before the interruption. The load balancer must not end them earlier. */
 export const DEREGISTRATION_DELAY = Duration.seconds(115);
 
+export const defaultDelayOf = ({ _options }: Workload): Duration =>
+  _options.longRequests === true ? LONG_REQUEST_TIME : DEREGISTRATION_DELAY;
+
 /** The target groups for which nobody has chosen a deregistration delay. */
 export const withDefaultDelay = new WeakSet<elbv2.ITargetGroup>();
 
@@ -318,7 +338,7 @@ function nodeTargets(
     // each node with the port of the workload.
     port: 80,
     targetType: elbv2.TargetType.INSTANCE,
-    deregistrationDelay: options.deregistrationDelay ?? DEREGISTRATION_DELAY,
+    deregistrationDelay: options.deregistrationDelay ?? defaultDelayOf(workload),
     // If requests differ much in length, round robin would give the nodes equal numbers of them, but unequal loads.
     ...(longRequests
       ? { loadBalancingAlgorithmType: elbv2.TargetGroupLoadBalancingAlgorithmType.LEAST_OUTSTANDING_REQUESTS }

@@ -9,8 +9,7 @@ import type { Construct, IConstruct } from 'constructs';
 import { report } from './validation/finding.ts';
 import type { Workload } from './workload.ts';
 
-const PROTECTED_PREFIX = '/v1/';
-const PROTECTED_PATHS = `${PROTECTED_PREFIX}*`;
+const PROTECTED_PATHS = '/v1/*';
 const ALL_PATHS = ['*', '/*'];
 /** The listener evaluates this priority last, so the rules of the app come first. */
 const LAST_PRIORITY = 50_000;
@@ -57,30 +56,23 @@ function asRuleAction(action: elbv2.CfnListener.ActionProperty): object {
 }
 
 /**
- * Limits the rule for a listener of the app to the protected paths, if the listener is public. The scheme of an imported
- * one is unknown, so there the API key shows that the model needs protection. Paths that the app names stay open.
+ * Limits the rule for a listener of the app to the protected paths, if the listener is public. If that is unknown, the API
+ * key shows that the model needs protection. Paths that the app names stay, and validation/public-models.ts judges them.
  */
 export function protectedConditions(
   scope: Construct,
-  listener: elbv2.IApplicationListener,
+  isPublic: boolean | undefined,
   workload: Workload,
   conditions: elbv2.ListenerCondition[],
 ): elbv2.ListenerCondition[] {
-  if (!workload._isVllm || !countsAsPublic(isPublicListener(listener), workload)) return conditions;
+  if (!workload._isVllm || !countsAsPublic(isPublic, workload)) return conditions;
   const others = conditions.filter((condition) => patternsOf(condition) === undefined);
   const given = others.length === conditions.length ? ['*'] : conditions.flatMap((one) => patternsOf(one) ?? []);
-  const patterns = given.map((pattern) => (ALL_PATHS.includes(pattern) ? PROTECTED_PATHS : pattern));
-  const open = patterns.filter((pattern) => !pattern.startsWith(PROTECTED_PREFIX));
-  if (open.length > 0) {
-    report(scope, [
-      [
-        'synkti:unprotectedPaths',
-        `The listener rule of workload ${workload.name} forwards ${open.join(', ')}, but VLLM_API_KEY is only known to protect ${PROTECTED_PATHS}. Remove the other paths, or authenticate their requests at the load balancer.`,
-      ],
-    ]);
-  }
-  if (patterns.every((pattern, index) => pattern === given[index])) return conditions;
-  return [...others, elbv2.ListenerCondition.pathPatterns([...new Set(patterns)])];
+  if (!given.some((pattern) => ALL_PATHS.includes(pattern))) return conditions;
+  const patterns = [...new Set(given.map((pattern) => (ALL_PATHS.includes(pattern) ? PROTECTED_PATHS : pattern)))];
+  const notice = `The listener rule of workload ${workload.name} forwards only ${patterns.join(', ')}, because VLLM_API_KEY protects no other path. To end this message, name the paths in its conditions.`;
+  report(scope, [['synkti:closedPaths', notice]]);
+  return [...others, elbv2.ListenerCondition.pathPatterns(patterns)];
 }
 
 /** Undefined: the condition is not about the path. */
@@ -93,37 +85,65 @@ function patternsOf(condition: elbv2.ListenerCondition): readonly string[] | und
 export const countsAsPublic = (isPublic: boolean | undefined, workload: Workload): boolean =>
   isPublic ?? hasKey(workload);
 
-/** Undefined: the load balancer is imported. */
-export function isPublicListener(listener: elbv2.IApplicationListener): boolean | undefined {
-  const resource = listener instanceof elbv2.ApplicationListener ? listener.loadBalancer.node.defaultChild : undefined;
-  return resource instanceof elbv2.CfnLoadBalancer ? resource.scheme !== 'internal' : undefined;
+/**
+ * Returns undefined if the load balancer is imported, and the app does not say whether it is public.
+ * @param stated the app's `internetFacing`. It can make an internal load balancer count as public, but not the reverse.
+ */
+export function isPublicListener(listener: IConstruct | undefined, stated?: boolean): boolean | undefined {
+  const isOwn = listener instanceof elbv2.ApplicationListener || listener instanceof elbv2.NetworkListener;
+  const resource = isOwn ? listener.loadBalancer.node.defaultChild : undefined;
+  return resource instanceof elbv2.CfnLoadBalancer ? resource.scheme !== 'internal' || stated === true : stated;
 }
 
-/** True if a listener or a rule forwards only the paths that Synkti or the app has chosen. */
-export function limitsPaths(way: IConstruct): boolean {
+/** Returns the patterns by which a listener or a rule forwards paths on which vLLM checks no key. Its health is no secret. */
+export function unprotectedPaths(way: IConstruct): readonly string[] {
   const rule = way.node.defaultChild;
-  if (!(rule instanceof elbv2.CfnListenerRule)) return way.node.tryFindChild(REJECTING_RULE) !== undefined;
+  if (!(rule instanceof elbv2.CfnListenerRule)) return way.node.tryFindChild(REJECTING_RULE) ? [] : ['*'];
   const conditions: readonly elbv2.CfnListenerRule.RuleConditionProperty[] = rule.stack.resolve(rule.conditions);
-  return conditions.some(({ field, values, pathPatternConfig }) => {
-    const patterns = (pathPatternConfig as { readonly values?: string[] } | undefined)?.values ?? values ?? [];
-    return field === 'path-pattern' && !patterns.some((pattern) => ALL_PATHS.includes(pattern));
-  });
+  const condition = conditions.find(({ field }) => field === 'path-pattern');
+  const config = {
+    ...condition,
+    ...(condition?.pathPatternConfig as object),
+  } as elbv2.CfnListenerRule.PathPatternConfigProperty;
+  const patterns = config.values ?? config.regexValues ?? ['*'];
+  return patterns.map(String).filter((pattern) => !/^\^?\/v1\//.test(pattern) && pattern !== '/health');
 }
 
-/** The variables of vLLM, llama.cpp, and TGI. Other names, such as `WANDB_API_KEY`, are keys that the server sends. */
-const KEY_VARIABLES = ['VLLM_API_KEY', 'LLAMA_API_KEY', 'API_KEY'];
+interface Server {
+  readonly name: string;
+  /** Matches its image or its command. */
+  readonly pattern: RegExp;
+  /** The variable from which it reads the key. All of them also take the flag. */
+  readonly variable?: string;
+}
+
+export const VLLM: Server = { name: 'vLLM', pattern: /(^|[/\s])vllm(-openai|[:@.\s/]|$)/i, variable: 'VLLM_API_KEY' };
+const LLAMA_CPP: Server = { name: 'llama.cpp', pattern: /llama\.cpp|llama-server/i, variable: 'LLAMA_API_KEY' };
+const SERVERS: readonly Server[] = [
+  { name: 'SGLang', pattern: /sglang/i },
+  { name: 'TGI', pattern: /text-generation-(inference|launcher)|\btgi\b/i, variable: 'API_KEY' },
+  LLAMA_CPP,
+  VLLM,
+];
+
+/** Recognizes a model's server by its image, its command, or a variable that only this server reads. */
+export function serverOf(workload: Workload): Server | undefined {
+  if (workload._isVllm) return VLLM;
+  const byImage = SERVERS.find(({ pattern }) => pattern.test(workload._container?.image ?? ''));
+  // The command and the variables of another program can belong to the model that it calls.
+  if (byImage !== undefined || workload._modelServer === undefined) return byImage;
+  return (
+    SERVERS.find(({ pattern }) => pattern.test(commandOf(workload))) ??
+    [VLLM, LLAMA_CPP].find(({ variable }) => isSet(workload, variable))
+  );
+}
+
 /** Each spelling of the flag counts, also in the script of a shell. An empty value turns the check off. */
 const KEY_FLAG = /(^|\s)--api[-_]key(-file)?[= ](?!--|""|''|undefined\b)\S/;
 
-/** True if the server demands an API key. A key that is missed would leave all paths open behind an imported listener. */
-export function hasKey(workload: Workload): boolean {
-  const { _container, _isVllm } = workload;
-  const command = commandOf(workload);
-  const server = `${_container?.image} ${command}`;
-  const variables =
-    /sglang/i.test(server) && !_isVllm ? [] : _isVllm || /vllm/i.test(server) ? ['VLLM_API_KEY'] : KEY_VARIABLES;
-  return KEY_FLAG.test(command) || variables.some((name) => isSet(workload, name));
-}
+/** True if the server demands an API key. */
+export const hasKey = (workload: Workload): boolean =>
+  KEY_FLAG.test(commandOf(workload)) || isSet(workload, serverOf(workload)?.variable);
 
 /** Returns the variable that a shell passes as the API key, if neither the workload nor its script sets it. */
 export function unsetKeyVariable(workload: Workload): string | undefined {
@@ -135,5 +155,5 @@ export function unsetKeyVariable(workload: Workload): string | undefined {
 const commandOf = ({ _container, _command = [] }: Workload): string =>
   [..._command, ...(_container?.entryPoint ?? []), ...(_container?.args ?? [])].join(' ');
 
-const isSet = ({ _options: { environment, secrets } }: Workload, name: string): boolean =>
-  Boolean(secrets?.[name] || environment?.[name]);
+const isSet = ({ _options: { environment, secrets } }: Workload, name: string | undefined): boolean =>
+  name !== undefined && Boolean(secrets?.[name] || environment?.[name]);

@@ -52,7 +52,7 @@ export class RelayedEngines {
 function balancerObstacle(isPublic: boolean | undefined): string {
   const fix = isPublic
     ? 'Give the cluster an internal load balancer, and make only the relay public.'
-    : `If the load balancer of the cluster is internal, add ${FLAG} to args.`;
+    : 'If the load balancer of the cluster is internal, set internetFacing: false in its LoadBalancing.';
   return `because that needs paths of vLLM that a public load balancer must not serve. ${fix}`;
 }
 

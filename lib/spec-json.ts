@@ -17,7 +17,7 @@ import {
   Token,
 } from 'aws-cdk-lib';
 import type { Capacity } from './capacity.ts';
-import { type FailoverOptions, reconcileInterval } from './failover.ts';
+import { type drainTimes, type FailoverOptions, reconcileInterval } from './failover.ts';
 import { type Machine, rootVolumeSpec } from './machine.ts';
 import { GOSSIP_PORT } from './names.ts';
 import type { WrittenScaling } from './scaling.ts';
@@ -42,6 +42,7 @@ export interface WrittenSpec {
   readonly subnets: readonly ec2.ISubnet[];
   readonly workloads: readonly WrittenWorkload[];
   readonly failover: FailoverOptions;
+  readonly drainTimes: ReturnType<typeof drainTimes>;
   readonly deployment: Open<DeploymentSpec> | undefined;
   readonly trialTime: Duration | undefined;
   readonly requestMs: number | undefined;
@@ -55,9 +56,11 @@ export interface WrittenSpec {
 export function specJson(stack: Stack, spec: WrittenSpec): string {
   const { capacity, failover } = spec;
   const { maxTaskDiskGiB } = capacity;
+  const { planned, hurried } = spec.drainTimes;
   const policy: Open<PolicySpec> = {
     rebalance: failover.rebalance?._inSpec,
-    drainMs: failover.drainTime?.toMilliseconds(),
+    drainMs: (hurried ? planned : failover.drainTime)?.toMilliseconds(),
+    hurriedDrainMs: hurried?.toMilliseconds(),
     taskWaitMs: failover.taskWaitTime?.toMilliseconds(),
     keepServingMs: failover.keepServing?.toMilliseconds(),
     requestMs: spec.requestMs,

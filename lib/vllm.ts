@@ -7,7 +7,6 @@ import {
   type aws_secretsmanager as secretsmanager,
 } from 'aws-cdk-lib';
 import { readObjects } from './files.ts';
-import type { Permission } from './policy.ts';
 import { bucketType, secretType } from './validation/cdk-types.ts';
 import type { Finding } from './validation/finding.ts';
 import { checkTypes, text } from './validation/types.ts';
@@ -28,8 +27,8 @@ export class ModelWeights {
   public static bucket(bucket: s3.IBucket, prefix: string): ModelWeights {
     checkTypes('ModelWeights.bucket', bucket, bucketType, 'bucket');
     checkTypes('ModelWeights.bucket', prefix, text, 'prefix');
-    const { url, permissions } = readObjects(bucket, prefix);
-    return new ModelWeights(url, { permissions });
+    const objects = readObjects(bucket, prefix);
+    return new ModelWeights(objects.url, { objects });
   }
 
   /**
@@ -65,8 +64,7 @@ export class ModelWeights {
 
 interface WeightsAccess {
   readonly token?: secretsmanager.ISecret | undefined;
-  /** Permissions of the container. */
-  readonly permissions?: readonly Permission[];
+  readonly objects?: ReturnType<typeof readObjects>;
 }
 
 /** Options for an LLM on vLLM. */

@@ -148,8 +148,9 @@ export interface WorkloadOptions {
   readonly inFlightPath?: string;
   /**
    * Requests can take more than 35 s, such as streamed answers. The cluster's own load balancer then keeps silent
-   * connections open for 10 minutes, and prefers the node with the fewest open requests. A drain waits for requests as
-   * long as an interruption notice allows, minus `stopTimeout`. So use a short `stopTimeout`.
+   * connections open for 10 minutes, and prefers the node with the fewest open requests. A planned drain waits for
+   * requests for up to 10 minutes. After an interruption notice, they get its two minutes minus `stopTimeout`, so use a
+   * short `stopTimeout`.
    *
    * @default - false; true for `Workload.vllm` and `Workload.openAi`
    */

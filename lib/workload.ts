@@ -60,8 +60,9 @@ export class Workload {
   public static vllm(options: VllmOptions): Workload {
     const findings = [...checkTypes('Workload.vllm', options, VLLM), ...memoryAdvice(options)];
     const complete = vllmServer(options);
-    const access = options.weights?._access.permissions;
-    return new Workload(complete, { kind: 'container', options: complete, access, server: 'vllm' }, findings);
+    const weights = options.weights?._access.objects;
+    const access = weights?.permissions;
+    return new Workload(complete, { kind: 'container', options: complete, access, weights, server: 'vllm' }, findings);
   }
 
   /**
@@ -223,6 +224,15 @@ export class Workload {
     return this._isVllm ? `/var/lib/synkti-files/${this.name}/compiled` : undefined;
   }
 
+  /**
+   * The weights of a model in S3.
+   *
+   * @internal
+   */
+  public get _weights(): { readonly url: string; readonly toList: Permission } | undefined {
+    return this.#definition.kind === 'container' ? this.#definition.weights : undefined;
+  }
+
   /** @internal */
   public get _isVllm(): boolean {
     return this._modelServer === 'vllm';
@@ -369,6 +379,7 @@ type WorkloadDefinition = { readonly access?: readonly Permission[] | undefined 
       readonly options: ContainerOptions;
       /** vLLM compiles code at its first start, and its API key protects only some paths. */
       readonly server?: 'vllm' | 'other';
+      readonly weights?: Workload['_weights'];
     }
   | {
       readonly kind: 'process';

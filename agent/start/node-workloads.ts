@@ -7,10 +7,12 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { readEcrLogin } from '@synkti/aws/ecr-login';
 import { createLogs } from '@synkti/aws/logs';
+import { pinKey } from '@synkti/core/release/pins';
 import type { Pins } from '@synkti/core/release/proven-version';
 import { assignToServices, type Device, idleDevices, onlyVisible } from '@synkti/core/sizes/gpus';
 import type { Spec, TasksWorkload, WorkloadSpec } from '@synkti/core/spec/spec';
 import { MAX_TAIL } from '@synkti/core/tasks/queue/task';
+import { messageOf } from '@synkti/core/text/error-message';
 import { nodeMask } from '../base/node-mask.ts';
 import { createDockerDriver } from '../drivers/docker.ts';
 import { withoutStatus } from '../drivers/docker-call.ts';
@@ -86,15 +88,21 @@ export function setUpWorkloads(setup: WorkloadSetup): NodeWorkloads {
   const { byService, crowded, rest: taskDevices } = assignToServices(spec.workloads, usable);
   for (const workload of crowded) agent.log.write('warn', 'gpus-crowded', { workload });
   const accessFor = createNodeRoles(agent, spec);
-  /** What the containers of each workload run. */
+  /** What each workload runs. */
   const runningPins = new Map<string, Pins>();
 
   function createDriver(name: string, onHealth: DriverContext['onHealth']): Driver {
     const workload = spec.workloads.find((candidate) => candidate.name === name);
     if (workload === undefined) throw new Error(`No driver for the workload ${name}`);
     const access = accessFor(name);
+    const report = (key: string, value: string) => runningPins.set(name, { ...runningPins.get(name), [key]: value });
+    if (workload.objects !== undefined) {
+      agent.cloud.listingDigest(workload.objects).then(
+        (digest) => report(pinKey('listing', name), digest),
+        (error) => agent.log.write('warn', 'objects-not-listed', { workload: name, error: messageOf(error) }),
+      );
+    }
     if (workload.kind !== 'tasks') {
-      const report = (key: string, value: string) => runningPins.set(name, { ...runningPins.get(name), [key]: value });
       const pins = { recorded: setup.recordedPins, report };
       return createServiceDriver(setup, workload, { devices: byService.get(name) ?? [], access, onHealth, pins });
     }

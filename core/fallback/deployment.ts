@@ -211,11 +211,14 @@ export function specWithoutSlots(text: string, parameterVersion: number): string
   const json = jsonIn(text);
   if (!isObject(json)) return null;
   const { scaling, ...rest } = json;
-  const { desired, version } = rest;
+  const { desired, version, policy } = rest;
   if (desired === 0 && scaling === undefined) return null;
+  // A deletion does not wait for long requests.
+  const hurried = isObject(policy) &&
+    'hurriedDrainMs' in policy && { policy: { ...policy, drainMs: policy.hurriedDrainMs } };
   // Readers take the higher of the two versions (`countedSpec`), so the new one must exceed both to count as newer.
   const nextVersion = Math.max(Number.isSafeInteger(version) ? (version as number) : 0, parameterVersion) + 1;
-  return ssmJson({ ...rest, desired: 0, version: nextVersion });
+  return ssmJson({ ...rest, ...hurried, desired: 0, version: nextVersion });
 }
 
 /** The pause after a temporary error from S3. */

@@ -1,6 +1,7 @@
 /**
  * A tag of an image and a branch of a model can move. So the release record keeps what they meant in a version's trial,
- * and the later nodes of that version run the same: see agent/drivers/pinned-container.ts.
+ * and the later nodes of that version run the same: see agent/drivers/pinned-container.ts. Objects in S3 can change too. Nodes
+ * cannot get their former content, so the record has only a digest of their listing.
  *
  * A node that runs something else, mostly because the recorded image was deleted, adds that as a substitute. It is
  * reported to the operator, but it is not part of the node's revision, so it starts no rollout.
@@ -16,7 +17,7 @@ import { isRejected, judgedVersions } from './verdicts.ts';
 import { hasTemplate, type LaunchTags } from './versions.ts';
 
 /** @param name that of a workload, or of a sidecar as `workload.sidecar` */
-export const pinKey = (subject: 'image' | 'model', name: string): string => `${subject}:${name}`;
+export const pinKey = (subject: 'image' | 'model' | 'listing', name: string): string => `${subject}:${name}`;
 
 /**
  * Returns the version whose pins a node must use, or undefined if the node resolves the tags itself. A version that

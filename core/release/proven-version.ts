@@ -17,7 +17,7 @@ export interface VersionHistory {
   readonly earlier?: readonly ProvenVersion[] | undefined;
 }
 
-/** References of images with their digests, and commits of models: see pins.ts. */
+/** References of images with their digests, commits of models, and digests of listings in S3: see pins.ts. */
 export type Pins = Readonly<Record<string, string>>;
 
 export interface VersionPins {

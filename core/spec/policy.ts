@@ -55,6 +55,8 @@ export const POLICY = {
   requestMs: optionalDuration,
   /** Total time of a drain without a deadline. */
   drainMs: duration(120_000),
+  /** Replaces `drainMs` for a node whose requests are not worth that wait, and for a deletion. Null: `drainMs` applies. */
+  hurriedDrainMs: optionalDuration,
   /** How long a scale-in or an update waits for tasks without checkpoints before the node drains. */
   taskWaitMs: { ...duration(43_200_000), shortenInRehearsal: false },
   /** An unresponsive node is replaced after this time. */

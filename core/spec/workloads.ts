@@ -76,6 +76,8 @@ const BASE = {
   secrets: optional(secretReferences),
   /** Identifies an object with more variables and secrets, also of the sidecars: see `variables.ts`. */
   variablesDigest: optional((field) => field.text(/^[0-9a-f]{64}$/, 'a SHA-256 digest')),
+  /** The places in S3 of the workload's files and weights. The agent records a digest of their listing: see release/pins.ts. */
+  objects: optional((field) => field.list(0, 100).map((one) => one.text(/^s3:\/\/[^/]+\//, 'an S3 URL'))),
   health: orNull((field): HealthSpec => field.fields(HEALTH)),
   /**
    * Path for a GET request that returns the number of requests in flight, as text or `{"inFlight": n}`. Null: the agent

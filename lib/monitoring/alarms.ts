@@ -72,7 +72,7 @@ function clusterAlarms(cluster: OwnCluster, watched: Watched): readonly Definiti
       id: 'OperatorActionRequired',
       anchor: 'operator-action-required',
       message:
-        'EC2 rejects launches or refuses to terminate nodes, AWS denies another call of the functions, a workload exits repeatedly, most nodes are unhealthy, a new version has failed, a rolling update has stopped, a rollback is delayed, an image is missing, new nodes keep leaving before they serve, events are in the dead-letter queue, or nodes cannot reach each other. Run synkti status and synkti doctor to find the cause.',
+        'EC2 rejects launches or refuses to terminate nodes, AWS denies another call of the functions, a workload exits repeatedly, most nodes are unhealthy, a new version has failed, a rolling update has stopped, a rollback is delayed, an image is missing, files in S3 have changed, new nodes keep leaving before they serve, events are in the dead-letter queue, or nodes cannot reach each other. Run synkti status and synkti doctor to find the cause.',
       metric: new cloudwatch.MathExpression({
         label:
           'Dead-letter events, configuration errors, exceeded quotas, partitioned nodes, crash loops, shared failures, stopped updates, missing images, launch loops',

@@ -1,5 +1,6 @@
 import { Duration, Stack, type aws_s3 as s3 } from 'aws-cdk-lib';
 import { Construct } from 'constructs';
+import { drainTimes } from '../failover.ts';
 import { ecrLocation, importRepository } from '../images.ts';
 import type { NodeSettings, OwnCluster } from '../own-cluster.ts';
 import type { Permission } from '../policy.ts';
@@ -18,13 +19,19 @@ export class BootContents {
   readonly #images: BootImage[] = [];
   readonly #compileCaches: CompileCache[] = [];
 
-  /** Returns the permissions that a node needs for the downloads. @param bucket the cluster's own bucket */
-  add(scope: Construct, workload: Workload, bucket: s3.Bucket): readonly Permission[] {
-    const permissions: Permission[] = [];
+  /**
+   * Returns the permissions that a node needs for the downloads, and the places in S3 whose listing it records.
+   * @param bucket the cluster's own bucket
+   */
+  add(scope: Construct, workload: Workload, bucket: s3.Bucket): { permissions: Permission[]; objects: string[] } {
+    const weights = workload._weights;
+    const permissions = weights === undefined ? [] : [weights.toList];
+    const objects = weights === undefined ? [] : [`${weights.url}/`];
     workload._files.forEach((files, index) => {
       const source = files.source._bind(new Construct(scope, `Files${index}`), bucket);
       if (files.source._needsVersions) keepVersions(bucket);
       permissions.push(...source.permissions);
+      if (source.url !== undefined) objects.push(`${source.url}/`);
       this.#files.push({ folder: workload._folder(index, files), source });
     });
     workload._containers.forEach(({ image, credentials, repository: given }, index) => {
@@ -48,14 +55,14 @@ export class BootContents {
     for (const { image, repository } of workload._tasks?.images ?? []) {
       this.#images.push({ registry: repository.registryUri, image });
     }
-    return permissions;
+    return { permissions, objects };
   }
 
   /** @param interruptionFunction the name of the function that nodes ask for a replacement */
   userData(cluster: OwnCluster, { agent, capacity, machine }: NodeSettings, interruptionFunction: string): string {
     const { _props: props, _workloads: workloads } = cluster;
     const stopTimeouts = workloads.map((workload) => workload._stopTimeout ?? Duration.seconds(30));
-    const drain = props.failover?.drainTime ?? Duration.minutes(2);
+    const drain = drainTimes(props.failover ?? {}, workloads).planned;
     const images = this.#images;
     return nodeUserData({
       agent,

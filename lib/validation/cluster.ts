@@ -10,6 +10,7 @@ import { isReconcileInterval, reconcileInterval } from '../failover.ts';
 import { DEFAULT_MAX_TYPES } from '../instance-requirements.ts';
 import { architectureOf, MAX_POOLS } from '../instance-sizes.ts';
 import { IOPS_PER_MIB, maxIops } from '../machine.ts';
+import { serverOf } from '../model-paths.ts';
 import { CLUSTER_NAME } from '../names.ts';
 import { ROOMY_TAGS, stackTagProblems } from '../node/stack-tags.ts';
 import type { OwnCluster } from '../own-cluster.ts';
@@ -70,8 +71,8 @@ function* problems(cluster: OwnCluster, facts: Facts): Generator<Finding> {
   yield* taskProblems(workloads, capacity.gpu);
   for (const { targets } of registered) yield* targetTypeProblems(targets);
   yield* balancerAccessProblems(cluster, facts);
-  for (const { targets, workload } of registered) {
-    if (workload._modelServer !== undefined) yield* publicModelProblems(cluster, targets, [workload]);
+  for (const one of registered) {
+    if (one.workload._modelServer ?? serverOf(one.workload)) yield* publicModelProblems(cluster, one, [one.workload]);
   }
   // EC2 does not interrupt on-demand nodes.
   if (capacity.onDemandBase < capacity.desired) {

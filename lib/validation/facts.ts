@@ -6,6 +6,14 @@ import type { Machine } from '../machine.ts';
 import type { Scaling } from '../scaling.ts';
 import type { Workload } from '../workload.ts';
 
+/** A target group in which the nodes register for a workload. */
+export interface Registration {
+  readonly targets: elbv2.ITargetGroup;
+  readonly workload: Workload;
+  /** Whether its load balancer accepts requests from the internet, as far as its `LoadBalancing` knows. */
+  readonly isPublic: boolean | undefined;
+}
+
 /** What the validation knows about a cluster. */
 export interface Facts {
   readonly props: SynktiClusterProps;
@@ -14,7 +22,7 @@ export interface Facts {
   /** One in each Availability Zone. */
   readonly subnets: readonly ec2.ISubnet[];
   readonly workloads: readonly Workload[];
-  readonly registered: readonly { readonly targets: elbv2.ITargetGroup; readonly workload: Workload }[];
+  readonly registered: readonly Registration[];
   readonly scaling: readonly Scaling[];
   readonly deployment: Deployment;
   readonly spec: () => string;

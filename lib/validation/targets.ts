@@ -1,6 +1,6 @@
 /** Finds target groups that cannot contain the nodes, or whose timeouts do not fit into an interruption notice. */
 import { aws_elasticloadbalancingv2 as elbv2, Stack } from 'aws-cdk-lib';
-import { DEREGISTRATION_DELAY, withDefaultDelay } from '../load-balancing.ts';
+import { DEREGISTRATION_DELAY, defaultDelayOf, withDefaultDelay } from '../load-balancing.ts';
 import type { Workload } from '../workload.ts';
 import type { Finding } from './finding.ts';
 
@@ -34,8 +34,8 @@ export function* targetGroupProblems(targets: elbv2.ITargetGroup, workload: Work
   const name = targets.node.path;
   const numbers = read(resource);
   const isLong = workload._options.longRequests ?? false;
-  const use = `Use ${DEREGISTRATION_DELAY.toSeconds()} s.`;
-  if (numbers.delay >= NOTICE_S) {
+  const use = `Use ${defaultDelayOf(workload).toSeconds()} s.`;
+  if (!isLong && numbers.delay >= NOTICE_S) {
     yield `The deregistration delay of ${name} is ${numbers.delay} s, but an interruption notice leaves only ${NOTICE_S} s for the whole drain. ${use}`;
   } else if (isLong && numbers.delay < LONG_S) {
     yield [

@@ -151,7 +151,11 @@ describe('a listener of the app', () => {
   it('keeps other paths that the app names, and says so', () => {
     const stack = stackWith('public', pathPatterns(['/v1/*', '/tokenize']));
     expect(rulesOf(stack)).toEqual(['/v1/* /tokenize -> forward']);
-    expect(messages(stack).join()).toContain('forwards /tokenize, but');
+    expect(messages(stack).join()).toContain('can get /tokenize.');
+  });
+
+  it('says which paths it has closed', () => {
+    expect(messages(stackWith('public', host)).join()).toContain('forwards only /v1/*');
   });
 
   describe('whose conditions have five values before the path is added', () => {

@@ -84,14 +84,14 @@ describe('Workload.vllm', () => {
     });
   });
 
-  it('lets answers use the whole interruption notice', () => {
-    const { inFlightUntil, stoppedBy } = planDrain(120_000, spec.policy, workload.stopTimeoutMs);
+  it('lets answers use the whole interruption notice, and ten minutes of a planned drain', () => {
+    const { inFlightUntil } = planDrain(120_000, spec.policy, workload.stopTimeoutMs);
     expect(inFlightUntil).toBeGreaterThanOrEqual(100_000);
     const attribute = (Key: string, Value: string) => Match.arrayWith([{ Key, Value }]);
     template.hasResourceProperties('AWS::ElasticLoadBalancingV2::TargetGroup', {
-      TargetGroupAttributes: attribute('deregistration_delay.timeout_seconds', '115'),
+      TargetGroupAttributes: attribute('deregistration_delay.timeout_seconds', '600'),
     });
-    expect(115_000).toBeGreaterThan(stoppedBy);
+    expect(spec.policy).toMatchObject({ drainMs: 600_000, hurriedDrainMs: 120_000 });
     // An answer without streaming is silent until its end.
     template.hasResourceProperties('AWS::ElasticLoadBalancingV2::LoadBalancer', {
       LoadBalancerAttributes: attribute('idle_timeout.timeout_seconds', '600'),

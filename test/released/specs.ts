@@ -5,7 +5,12 @@ import { isDeepStrictEqual } from 'node:util';
  * The places at which the spec of an existing app may differ from that of the previous release. `*` is any index or name. The
  * changelog must describe each change that users notice.
  */
-const CHANGES: readonly string[] = ['policy.reconcileMs'];
+const CHANGES: readonly string[] = [
+  'policy.reconcileMs',
+  'policy.drainMs',
+  'policy.hurriedDrainMs',
+  'workloads.*.objects.*',
+];
 
 /** Each release has another agent, and so another boot script. */
 const DIGEST = 'launch.templateDigest';

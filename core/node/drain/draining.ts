@@ -22,6 +22,7 @@ import { liveMembers, members } from '../../gossip/gossip.ts';
 import type { Meta } from '../../gossip/member.ts';
 import { CAUSES, type DrainCause } from '../../interruption/causes.ts';
 import { invariant, mustExist } from '../../invariant.ts';
+import { isRejectedRevision } from '../../release/rollout.ts';
 import { watchLaunched } from '../../slots/provisioning.ts';
 import { respondersAmong } from '../../slots/vacancy.ts';
 import { slotsOf } from '../../spec/spec.ts';
@@ -82,7 +83,7 @@ export function leave(state: Writable<LeaveFields>, cause: DrainCause, deadlineM
     cause,
     detectedMs: step.wallMs,
     deadlineMs,
-    policy: state.spec.policy,
+    policy: { ...state.spec.policy, drainMs: drainTimeMs(state, cause) },
     stopTimeoutMs: longestStopMs(ownWorkloads(state)),
     isShutdown: (state.stopDueMs ?? NEVER) !== NEVER,
   };
@@ -94,7 +95,7 @@ export function leave(state: Writable<LeaveFields>, cause: DrainCause, deadlineM
   const previousCause = state.leaving?.cause;
   const isSurplus = previousCause !== undefined && CAUSES[previousCause].replacement === 'never';
   state.leaving = {
-    deadlineMs: deadlineMs ?? after(step.wallMs, state.spec.policy.drainMs + start.stopTimeoutMs),
+    deadlineMs: deadlineMs ?? after(step.wallMs, start.policy.drainMs + start.stopTimeoutMs),
     cause: isSurplus ? previousCause : cause,
   };
   if (previousCause === undefined) beginHandOver(state, needsReplacement(state), step);
@@ -106,6 +107,12 @@ export function leave(state: Writable<LeaveFields>, cause: DrainCause, deadlineM
   if (cause === 'stop') readSpec(state, step);
   else replaceSelf(state, step);
   publishMeta(state, step);
+}
+
+/** The requests of a sick node, or of a rejected version, may never end. */
+function drainTimeMs({ spec, revision, release }: ReadonlyState, cause: DrainCause): number {
+  const isBad = cause === 'repair' || isRejectedRevision(revision, spec, release.record);
+  return isBad ? (spec.policy.hurriedDrainMs ?? spec.policy.drainMs) : spec.policy.drainMs;
 }
 
 function beginDrain(state: Writable<'drain' | 'phase' | 'replicas'>, start: DrainStart, step: Step): void {

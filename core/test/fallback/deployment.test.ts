@@ -190,6 +190,11 @@ describe('a spec with zero slots', () => {
     expect(JSON.parse(specWithoutSlots('{"desired":2}', 3) ?? '')).toEqual({ desired: 0, version: 4 });
   });
 
+  it('does not let a drain wait for long requests', () => {
+    const text = specWithoutSlots('{"desired":2,"policy":{"drainMs":9,"hurriedDrainMs":1}}', 3) ?? '';
+    expect(JSON.parse(text).policy.drainMs).toBe(1);
+  });
+
   it('has no two braces in a row, which SSM rejects', () => {
     const text = specWithoutSlots('{"desired":2,"name":"{\\u007bx}}"}', 3) ?? '';
     expect(text).not.toContain('{{');

@@ -319,6 +319,7 @@ function anySpec(): fc.Arbitrary<Spec> {
       keepServingMs: ms,
       deregistrationDelayMs: fc.option(ms),
       requestMs: fc.option(ms),
+      hurriedDrainMs: fc.option(ms),
       trialMs: fc.option(ms),
       reconcileMs: fc.integer({ min: 1, max: 300_000 }),
       drainMs: ms,

@@ -156,6 +156,7 @@ export function readSetup(words: Words) {
       bootTimeoutMs: words.time('boot-timeout') ?? policy.bootTimeoutMs,
       trialMs: words.time('trial') ?? null,
       taskWaitMs: words.time('task-wait') ?? policy.taskWaitMs,
+      ...(words.has('long-requests') && { drainMs: 5 * policy.drainMs, hurriedDrainMs: policy.drainMs }),
       deregistrationDelayMs: words.time('deregistration') ?? null,
       requestMs: words.has('long-requests') ? null : 30_000,
       reconcileMs,

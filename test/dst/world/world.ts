@@ -53,7 +53,15 @@ export interface WorldOptions {
 /** Nodes reject datagrams from a clock that differs by more. */
 const MAX_SKEW_MS = 2 * MINUTE_MS;
 /** A deployment writes these only if the app sets them. */
-const NEWER_FIELDS = ['repair', 'taskWaitMs', 'deregistrationDelayMs', 'requestMs', 'trialMs', 'templateDigest'];
+const NEWER_FIELDS = [
+  'repair',
+  'taskWaitMs',
+  'deregistrationDelayMs',
+  'requestMs',
+  'hurriedDrainMs',
+  'trialMs',
+  'templateDigest',
+];
 
 /** An undefined value removes the field. */
 export type SpecChange = { readonly [K in keyof Spec]?: Spec[K] | undefined };

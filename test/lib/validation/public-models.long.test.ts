@@ -2,7 +2,7 @@ import {
   Annotations,
   aws_certificatemanager as acm,
   Duration,
-  type aws_ec2 as ec2,
+  aws_ec2 as ec2,
   aws_elasticloadbalancingv2 as elbv2,
   SecretValue,
   Size,
@@ -81,6 +81,11 @@ describe('a model on the internet', () => {
     ['a variable', vllm(KEY), false],
     ["another server's variable for vLLM", openAi('vllm/vllm-openai:1', { environment: { API_KEY: 'key' } }), true],
     ['the variable of llama.cpp', openAi('llama.cpp:1', { environment: { LLAMA_API_KEY: 'key' } }), false],
+    ["TGI's variable for llama.cpp", openAi('ggml-org/llama.cpp:1', { environment: { API_KEY: 'key' } }), true],
+    ["TGI's variable for an unknown server", openAi('mirror/engine:1', { environment: { API_KEY: 'key' } }), true],
+    ['the variable of TGI', openAi('text-generation-inference:3', { environment: { API_KEY: 'key' } }), false],
+    ['a plain container of vLLM', Workload.container({ image: 'vllm/vllm-openai:1', port: 8000 }), true],
+    ['a client of vLLM', Workload.container({ image: 'vllm-chat:1', port: 8000, args: ['http://vllm:80'] }), false],
     ['a flag in a script', openAi('lmsysorg/sglang:1', { ...SCRIPT, environment: { KEY: 'key' } }), false],
     ['a flag in a script without its variable', openAi('lmsysorg/sglang:1', SCRIPT), true],
   ])('needs a key: %s', (_, workload, fails) => {
@@ -102,7 +107,35 @@ describe('a model on the internet', () => {
     return LoadBalancing.targetGroup(targets);
   };
 
+  const importedListener =
+    (options = {}): Balancing =>
+    (stack) => {
+      const listener = elbv2.ApplicationListener.fromApplicationListenerAttributes(stack, 'Listener', {
+        listenerArn: 'arn:aws:elasticloadbalancing:eu-west-1:111122223333:listener/app/shared/1234/5678',
+        securityGroup: ec2.SecurityGroup.fromSecurityGroupId(stack, 'Group', 'sg-1'),
+      });
+      return LoadBalancing.listener(listener, { priority: 1, conditions: hosts, ...options });
+    };
+  const importedGroup =
+    (options = {}): Balancing =>
+    (stack) => {
+      const targetGroupArn = 'arn:aws:elasticloadbalancing:eu-west-1:111122223333:targetgroup/models/1234';
+      const targets = elbv2.ApplicationTargetGroup.fromTargetGroupAttributes(stack, 'Own', { targetGroupArn });
+      return LoadBalancing.targetGroup(targets, options);
+    };
+  const paths = (...patterns: string[]) => ownGroup([elbv2.ListenerCondition.pathPatterns(patterns)]);
+  const INTERNAL = { internetFacing: false };
+
   it.each<[string, Workload, Balancing, RegExp]>([
+    ['an imported listener', vllm(), importedListener(), /cannot see .* has no API key/],
+    ['an imported listener, with a key', vllm(KEY), importedListener(), /^$/],
+    ['an imported internal listener', vllm(), importedListener(INTERNAL), /^$/],
+    ['an imported public listener', vllm(), importedListener({ internetFacing: true }), /^Anyone .* has no API key/],
+    ['an imported target group', vllm(KEY), importedGroup(), /cannot see .* protects only/],
+    ['an imported internal target group', vllm(), importedGroup(INTERNAL), /^$/],
+    ["the own load balancer, with vLLM's image", openAi('vllm/vllm-openai:1', KEY), () => PUBLIC, /protects only/],
+    ["the own load balancer, with vLLM's variable", openAi('mirror/engine:1', KEY), () => PUBLIC, /protects only/],
+    ['a rule for a path without a key', vllm(KEY), paths('/v1/*', '/health', '/score'), /can get \/score\./],
     ['a public listener', vllm(), rule(true), /has no API key/],
     ['a public listener, with a key', vllm(KEY), rule(true), /^$/],
     ['an internal listener', vllm(), rule(false), /^$/],

@@ -37,12 +37,13 @@ export const checkTargetGroups = checkOf(TARGET_GROUPS, (facts, add) => {
   );
 });
 
-function checkGroup(group: GroupFacts, facts: Pick<Facts, 'subnets' | 'region'>, add: Add): void {
-  const { subnets, region } = facts;
+function checkGroup(group: GroupFacts, facts: Pick<Facts, 'spec' | 'subnets' | 'region'>, add: Add): void {
+  const { spec, subnets, region } = facts;
   const { name, arn, deregistrationMs, slowStartMs } = group;
   const attribute = (key: string, value: number): string =>
     `aws elbv2 modify-target-group-attributes --target-group-arn ${arn} --attributes Key=${key},Value=${value} --region ${region}`;
-  if (deregistrationMs >= NOTICE_MS) {
+  // A longer delay is of use only to a planned drain that may take longer than a notice.
+  if (deregistrationMs >= NOTICE_MS && spec.policy.drainMs <= NOTICE_MS) {
     const text = `The deregistration delay of ${name} is ${delayText(deregistrationMs)}, and a node has ${delayText(NOTICE_MS)} after an interruption notice. Use 115 s.`;
     add.problem(text, attribute('deregistration_delay.timeout_seconds', 115));
   }

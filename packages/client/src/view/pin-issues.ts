@@ -1,4 +1,4 @@
-/** Reports nodes that run another image or model than the one that has passed the trial of their version. */
+/** Reports nodes that run another image, model, or files than those that have passed the trial of their version. */
 import { pinEntries } from '@synkti/core/release/pins';
 import type { Spec } from '@synkti/core/spec/spec';
 import { printable } from '@synkti/core/text/printable';
@@ -15,7 +15,9 @@ export function findPinIssues({ spec, provenVersions }: Observed): Issue[] {
   return pinEntries(substitutes).map(({ key, subject, name, value }) =>
     untriedImageIssue(
       spec,
-      `The ${subject} of ${name} that has passed the trial is ${printable(pins?.[key] ?? '')}. It was probably deleted, because a node has run ${value} instead.`,
+      subject === 'listing'
+        ? `The files or weights of ${name} in S3 have changed since the trial, so new nodes run something untried.`
+        : `The ${subject} of ${name} that has passed the trial is ${printable(pins?.[key] ?? '')}. It was probably deleted, because a node has run ${value} instead.`,
     ),
   );
 }
