@@ -15,6 +15,7 @@ import { DEFAULTS, parseTrace, simulate, type Trace } from '@synkti/simulator';
 import { runService } from '@synkti/simulator/model';
 import { recordedMarket, STEP_MS } from '@synkti/simulator/test/internals';
 import { play } from '../dst/story/play.ts';
+import { faultsOf } from '../dst/story/traces.ts';
 import { timeText } from '../dst/story/words.ts';
 import { priceOf } from '../dst/world/setup.ts';
 import type { World } from '../dst/world/world.ts';
@@ -75,24 +76,6 @@ const SERVICE = {
   timeoutMs: DEFAULTS.timeoutSeconds * SECOND_MS,
 };
 
-/** As in the simulator, a zone's nodes get their notices before it loses its capacity, and later nodes get a shorter one. */
-function faultsOf({ data, gapMs }: Trace, zone: string, startTick: number): string[] {
-  const isUp = (tick: number): boolean => (data[(startTick + tick) % data.length] ?? 0) > 0;
-  const lines: string[] = [];
-  for (let tick = 0; tick * gapMs < SERVICE.durationMs; tick++) {
-    if (isUp(tick) || (tick > 0 && !isUp(tick - 1))) continue;
-    let end = tick;
-    while (!isUp(end) && end * gapMs < SERVICE.durationMs) end++;
-    const atMs = tick * gapMs;
-    lines.push(
-      `${timeText(Math.max(0, atMs - SERVICE.noticeMs))} reclaim zone=${zone} notice=${timeText(SERVICE.noticeMs)}`,
-      `${timeText(atMs)} shortage spot zone=${zone} for=${timeText((end - tick) * gapMs)}`,
-      `${timeText(atMs)} reclaim zone=${zone} notice=0s`,
-    );
-  }
-  return lines;
-}
-
 async function playWithAgents(set: string, percent: number): Promise<void> {
   const isDefault = Number.isNaN(percent);
   const traces = tracesOf(set);
@@ -102,7 +85,7 @@ async function playWithAgents(set: string, percent: number): Promise<void> {
   const lines = [
     `cluster defaults=off nodes=${SERVICE.replicas} types=m7g.large zones=${zones}${isDefault ? '' : ` zone-share=${percent}`}`,
     `aws boot=${timeText(SERVICE.pendingMs + SERVICE.coldStartMs)}`,
-    ...traces.flatMap((trace, index) => faultsOf(trace, zones[index] ?? '', startTick)),
+    ...traces.flatMap((trace, index) => faultsOf(trace, zones[index] ?? '', startTick, SERVICE)),
     `${hours}h stop`,
   ];
   const ready: number[] = [];

@@ -33,7 +33,8 @@ async function run(...args: string[]): Promise<string> {
   return out;
 }
 
-const small = ['--tasks', '20', '--duration', '12', '--runs', '2', '--jobs', '1'];
+const twice = ['--runs', '2', '--jobs', '1'];
+const small = ['--tasks', '20', '--duration', '12', ...twice];
 
 describe('synkti simulate', () => {
   it.each([
@@ -41,7 +42,7 @@ describe('synkti simulate', () => {
     ['synkti-capped', false],
   ])('says whether the policy %s ignores --max-zone-spot-percent', async (policy, isIgnored) => {
     const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-    await run('simulate', ...small, '--workload', 'service', '--policies', policy, '--max-zone-spot-percent', '50');
+    await run('simulate', ...twice, '--workload', 'service', '--policies', policy, '--max-zone-spot-percent', '50');
     expect(stderr.mock.calls.join().includes('affects only the policy')).toBe(isIgnored);
   });
 
@@ -49,7 +50,7 @@ describe('synkti simulate', () => {
     const out = await run('simulate', ...small, '--output', file('r.json'), '--report', file('r.html'));
     expect(out).toMatch(/greedy-optimal/);
     expect(out).toMatch(/seed 1, 2 runs/);
-    expect(JSON.parse(readFileSync(file('r.json'), 'utf8')).policies).toHaveLength(8);
+    expect(JSON.parse(readFileSync(file('r.json'), 'utf8')).policies).toHaveLength(9);
     expect(readFileSync(file('r.html'), 'utf8')).toContain('<!doctype html>');
   });
 
@@ -82,8 +83,13 @@ describe('synkti simulate', () => {
     expect(await run(...few, ...units)).toBe(await run(...few, ...plain));
   });
 
+  it.each([
+    [['--replicas', '8'], '--replicas needs --workload service, not tasks'],
+    [['--report', 'same', '--output', './same'], 'Give each its own file'],
+  ])('refuses %j', (flags, message) => expect(run('simulate', ...flags)).rejects.toThrow(message));
+
   it.each(['tasks', 'service', 'scaling'])('prints tables of 80 columns for %s', async (workload) => {
-    const out = await run('simulate', '--workload', workload, ...small, '--runs', '2');
+    const out = await run('simulate', '--workload', workload, ...twice);
     expect(
       Math.max(
         ...stripVTControlCharacters(out)

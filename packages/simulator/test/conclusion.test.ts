@@ -18,13 +18,13 @@ it("names Synkti's row with its figures, and the options that select the others"
     policies: ['ondemand', 'greedy-optimal', 'greedy', 'base', 'base-naive'],
   });
   const text = conclusionText(conclusionOf(report)).replaceAll(/\s+/g, ' ');
-  expect(text).toContain('Synkti uses greedy-optimal.');
+  expect(text).toContain('so Synkti behaves like greedy-optimal.');
   expect(text).toContain(
     `${report.policies[1]?.savedPercent.mean.toFixed(1)}% less than ondemand, and completes 8 of 8 tasks`,
   );
-  expect(text).toContain('The difference from greedy is within the noise');
+  expect(text).toContain('The difference in cost from greedy is within the noise');
   expect(text).toContain('base capacity.onDemandBase: 3 Only in the simulator: base-naive.');
-  expect(reportHtml(report, '')).toMatch(/Synkti uses greedy-optimal.*greedy-optimal \(Synkti\).*onDemandBase: 3/s);
+  expect(reportHtml(report, '')).toMatch(/behaves like greedy-optimal.*greedy-optimal \(Synkti\).*onDemandBase: 3/s);
 });
 
 it('names the flag that does what ondemand-fallback does', () => {
@@ -46,23 +46,27 @@ it('says so if another policy is cheaper', async () => {
   );
 });
 
-it('claims no row that was not simulated, and says how Synkti differs from a similar one', async () => {
+it('claims no row that was not simulated', async () => {
   const report = await simulate({ ...small, policies: ['ondemand', 'greedy-naive'] });
   expect(conclusionOf(report)).toMatchObject({
     own: null,
-    sentences: [expect.stringContaining('add the policy greedy-optimal')],
+    sentences: [expect.stringContaining('add the policy synkti')],
   });
-  const options = resolveOptions({});
-  expect(ownRowOf(options.policies, options, true)?.text).toContain(
-    'closest to greedy-optimal, but it launches On-Demand',
-  );
-  expect(ownRowOf(options.policies, { ...options, base: 0 }, true)?.text).toBe('Synkti uses base-optimal.');
+  expect(ownRowOf(['greedy-optimal', 'base-optimal'], { ...resolveOptions({}), traces: ['one'] })).toBeNull();
+});
+
+it('calls no policy the cheapest if the table has a cheaper one, and says what the baseline delivers', async () => {
+  const report = await simulate({ workload: 'service', zones: 3, replicas: 6, duration: 6, runs: 3 });
+  const [cheapest] = report.policies.toSorted((a, b) => b.savedPercent.mean - a.savedPercent.mean);
+  const text = conclusionOf(report).sentences.join(' ');
+  expect(text).toContain(cheapest?.policy === 'synkti' ? 'No other policy' : `cheapest policy, ${cheapest?.policy},`);
+  expect(text).toMatch(/The baseline, ondemand, costs \S+ more, and has all replicas 100% of the time/);
 });
 
 it.each(['tasks', 'service', 'scaling'] as const)('explains each default policy for %s', (workload) => {
   const options = resolveOptions({ workload });
   expect(options.policies.filter((policy) => guideOf(policy, options) === null)).toEqual([]);
-  expect(ownRowOf(options.policies, options, false)).not.toBeNull();
+  expect(ownRowOf(options.policies, options)).not.toBeNull();
 });
 
 it('names the best and the worst scenario of a sweep, and the axis that matters', async () => {

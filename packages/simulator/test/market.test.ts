@@ -114,7 +114,7 @@ describe('recorded traces', () => {
   });
 
   it.each([
-    ['not JSON', 'nonsense', /not valid JSON: at line 1, column 1/],
+    ['not JSON', 'nonsense', /not a JSON object such as/],
     ['a list', '[1]', /not a JSON object/],
     ['a missing gap', '{"data":[1]}', /gap_seconds/],
     ['a gap of 0', text([1], 0), /gap_seconds/],

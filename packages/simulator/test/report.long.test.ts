@@ -53,7 +53,7 @@ describe.skipIf(BROWSER === null)('report in a browser', { tags: 'browser' }, ()
         expect(buttons.filter((one) => /data-title="[^"]*(cloud|share|upload)/i.test(one))).toEqual([]);
         await page.evaluate(`Plotly.Fx.hover('reliability', [{ curveNumber: 0, pointNumber: 0 }])`);
         const hover = await page.locator('#reliability .hovertext .nums').textContent();
-        expect(hover).toMatch(/^\([\d,]+\.\d\d( ± [\d,]+\.\d\d)?, [\d,]+\.\d{2,3}( ± [\d,]+\.\d{2,3})?\)$/);
+        expect(hover).toMatch(/^\([\d,]+\.\d\d( ± [\d,]+\.\d\d)?, [\d,]+\.\d{2,4}( ± [\d,]+\.\d{2,4})?\)$/);
         expect(errors).toEqual([]);
         await page.close();
       }

@@ -36,10 +36,10 @@ describe('report', () => {
     }
 
     it.each<[string, string, Partial<SimulateOptions>]>([
-      ['the defaults', 'greedy-optimal', {}],
+      ['the defaults', 'synkti', {}],
       ['other policies', 'base-naive', { policies: ['ondemand', 'base-naive'], base: 1, tasks: 100 }],
-      ['more pools than lines', 'greedy-optimal', { zones: 3, types: 3 }],
-      ['a recorded market', 'greedy-optimal', { traces: [trace('one')] }],
+      ['more pools than lines', 'synkti', { zones: 3, types: 3 }],
+      ['a recorded market', 'synkti', { traces: [trace('one')] }],
     ])('accounts for each interruption with %s', async (_, policy, options) => {
       const { report, note, series, crosses } = await pricesOf(options);
       const all = report.policies.find((one) => one.policy === policy)?.metrics.interruptions?.mean ?? 0;

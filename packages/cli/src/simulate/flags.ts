@@ -78,6 +78,11 @@ export function optionsFrom(flags: Flags): Partial<SimulateOptions> {
     out.workload = 'scaling';
     out.load = ['daily', 'spike'].includes(flags.load) ? flags.load : readLoad(flags.load);
   }
+  const workload = (out.workload ?? DEFAULTS.workload) as SimulateOptions['workload'];
+  for (const [key, { workloads }] of NUMBER_OPTIONS) {
+    if (out[key] === undefined || workloads === undefined || workloads.includes(workload)) continue;
+    throw new SimInputError(`${flagOf(key)} needs --workload ${workloads.join(' or ')}, not ${workload}`);
+  }
   if (Array.isArray(flags.trace)) out.traces = readTraces(flags.trace.map(String));
   if (flags.modelSize !== undefined) {
     out.model = modelFrom(flags.modelSize, flags.context ?? 8192, flags.quantization ?? 16);

@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
+import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { requireWritable, writeWhole } from '@synkti/client/terminal';
 import { UserError } from '@synkti/core/text/user-error';
@@ -15,7 +16,7 @@ import { groupTable, headline, resultTable } from './table.ts';
 
 const EXAMPLES = `
 Examples:
-  # 200 tasks on spot, eight policies, 30 runs.
+  # 200 tasks on spot, nine policies, 30 runs.
   synkti simulate
   # More interruptions, and a report with charts.
   synkti simulate --preemption-rate 0.5 --report out.html
@@ -53,6 +54,9 @@ async function run(flags: Flags): Promise<void> {
   const options = optionsFrom(flags);
   const output = typeof flags.output === 'string' ? flags.output : null;
   const page = typeof flags.report === 'string' ? flags.report : null;
+  if (output !== null && page !== null && resolve(output) === resolve(page)) {
+    throw new UserError(`--output and --report both name ${output}. Give each its own file.`);
+  }
   if (output !== null) requireWritable(output, '--output');
   if (page !== null) requireWritable(page, '--report');
   const bar = progressBar('simulating');

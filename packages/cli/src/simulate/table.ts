@@ -39,6 +39,7 @@ const COLUMNS: Readonly<Record<SimulationReport['options']['workload'], readonly
     metric('cost $', 'costUsd', 2),
     saved,
     metric('missed', 'missed', 3),
+    metric('finished h', 'finishedHours', 1),
     metric('changeovers', 'changeovers', 1),
     metric('interrupted', 'interruptions', 1),
     metric('spot h', 'spotHours', 1),
@@ -111,7 +112,7 @@ export function headline(report: SimulationReport): string {
   const o = report.options;
   const market =
     o.traces.length > 0
-      ? countText(o.traces.length, 'recorded trace')
+      ? `${countText(o.traces.length, 'recorded trace')}, on-demand $${o.onDemandPrice}, spot $${o.spotPrice} unless a trace has prices`
       : `${o.market === 'ou' ? 'variable' : 'constant'} market, ${countText(o.zones * o.types, 'pool')}, ` +
         `spot $${o.spotPrice}, on-demand $${o.onDemandPrice}, ${o.preemptionRate} interruptions/h`;
   const what =

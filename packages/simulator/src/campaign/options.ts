@@ -12,6 +12,8 @@ interface NumberOption {
   readonly help: string;
   /** The flag, if it is shorter than the name of the option. */
   readonly flag?: string;
+  /** The workloads that use it. Absent: all. */
+  readonly workloads?: readonly SimulateOptions['workload'][];
 }
 
 const real = (standard: number, least: number, most: number, help: string, flag?: string): NumberOption => ({
@@ -80,7 +82,20 @@ export const NUMBERS = {
 
 type Numbers = { readonly [Key in keyof typeof NUMBERS]: number };
 
-export const NUMBER_OPTIONS = Object.entries(NUMBERS) as [keyof Numbers, NumberOption][];
+/** The numbers that a workload uses, apart from those that all use. */
+const USED: Readonly<Record<SimulateOptions['workload'], string>> = {
+  tasks: `duration tasks minHours maxHours bandwidthGbps gpuMemoryGiB models modelLoadSeconds idleSeconds fullShare partialShare
+    onDemandAfter base`,
+  job: 'workHours deadlineHours changeoverHours slices',
+  service: `duration modelLoadSeconds base replicas extraReplicas maxZoneSpotPercent replicaRate slowSeconds timeoutSeconds
+    utilization`,
+  scaling: 'replicaRate timeoutSeconds utilization rate minNodes maxNodes overprovision',
+};
+
+export const NUMBER_OPTIONS = Object.entries(NUMBERS).map(([key, option]) => {
+  const workloads = Object.entries(USED).flatMap(([name, keys]) => (keys.split(/\s+/).includes(key) ? name : []));
+  return [key, { ...option, ...(workloads.length > 0 && { workloads }) }];
+}) as [keyof Numbers, NumberOption][];
 
 /** Options of a simulation. All fields have defaults: {@link DEFAULTS}. */
 export interface SimulateOptions extends Numbers {
@@ -125,7 +140,7 @@ export const DEFAULTS: SimulateOptions = {
   withTimeline: false,
 };
 
-const DEFAULT_POLICIES: Readonly<Record<SimulateOptions['workload'], readonly string[]>> = {
+export const DEFAULT_POLICIES: Readonly<Record<SimulateOptions['workload'], readonly string[]>> = {
   tasks: [
     'ondemand',
     'greedy-naive',
@@ -135,6 +150,7 @@ const DEFAULT_POLICIES: Readonly<Record<SimulateOptions['workload'], readonly st
     'ondemand-fallback-optimal',
     'base-naive',
     'base-optimal',
+    'synkti',
   ],
   job: [
     'ondemand',
@@ -144,6 +160,7 @@ const DEFAULT_POLICIES: Readonly<Record<SimulateOptions['workload'], readonly st
     'uniform-progress',
     'uniform-progress-stay',
     'adaptive',
+    'synkti',
     'omniscient',
   ],
   service: ['ondemand', 'single', 'even', 'base', 'spread', 'synkti'],

@@ -7,6 +7,7 @@ import { greedyJob, greedyReturnJob, onDemandJob, timeSliced, uniformProgress } 
 import type { PlacementStrategy } from '@synkti/core/placement/plan';
 import { decodeText, NO_PART } from '@synkti/user-files';
 import { firstLine, SimInputError } from '../error.ts';
+import { synktiJob } from '../policies/job.ts';
 import { autoScaling, fixedSize, type ScalingLimits, type ScalingPolicy, synktiScaler } from '../policies/scaling.ts';
 import {
   evenSpread,
@@ -30,7 +31,7 @@ export function taskPolicy(
   name: string,
   o: SimulateOptions,
   custom: CustomPolicy | null,
-): { readonly policy: TaskPolicy; readonly migration: PlacementStrategy } {
+): { readonly policy: TaskPolicy; readonly migration: PlacementStrategy; readonly fallsBack: boolean } {
   const dash = name.lastIndexOf('-');
   const suffix = MIGRATIONS[name.slice(dash + 1)];
   const base = suffix === undefined || dash === -1 ? name : name.slice(0, dash);
@@ -39,9 +40,10 @@ export function taskPolicy(
     greedy: greedySpot,
     'ondemand-fallback': () => onDemandFallback(o.onDemandAfter),
     base: () => onDemandBase(o.base),
+    synkti: greedySpot,
   };
   const policy = policyNamed<TaskPolicy>(base, known, custom, 'choose', ', each also with -naive, -least, or -optimal');
-  return { policy, migration: suffix ?? 'minimum-cost' };
+  return { policy, migration: suffix ?? 'minimum-cost', fallsBack: base === 'synkti' && custom?.name !== base };
 }
 
 /** Null for `omniscient`, which is a bound and not a policy. */
@@ -59,6 +61,7 @@ export function deadlinePolicy(
     'uniform-progress': () => uniformProgress(),
     'uniform-progress-stay': () => uniformProgress(true),
     adaptive: () => adaptive(plans),
+    synkti: synktiJob,
     omniscient: () => null,
   };
   return policyNamed<DeadlinePolicy | null>(name, known, custom, 'step');

@@ -112,7 +112,7 @@ export class UnitRunner {
     const workload = generateWorkload(o, `${o.seed}:${index}`);
     const timelines: { policy: string; timeline: Timeline }[] = [];
     const metrics = o.policies.map((name) => {
-      const { policy, migration } = taskPolicy(name, o, this.#custom);
+      const { policy, ...rules } = taskPolicy(name, o, this.#custom);
       const { result, timeline } = runTasks(market, workload, policy, {
         ...this.#times,
         memoryMiB: o.gpuMemoryGiB * 1024,
@@ -120,7 +120,7 @@ export class UnitRunner {
         fullShare: o.fullShare,
         partialShare: o.partialShare,
         idleTimeoutMs: o.idleSeconds * 1000,
-        migration,
+        ...rules,
         endMs: Math.min(END_OF_TIME_MS, (o.duration + o.maxHours) * 10 * HOUR_MS),
         withTimeline: drawn,
       });

@@ -23,7 +23,7 @@ export interface SimNode {
 
 /** Launches and ends nodes of a service, and adds up their cost. */
 export class Capacity {
-  protected readonly pools: readonly PoolMarket[];
+  readonly pools: readonly PoolMarket[];
   readonly #lanes: readonly Lanes[];
   readonly #times: NodeTimes;
   spotUsd = 0;

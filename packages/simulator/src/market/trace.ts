@@ -16,13 +16,14 @@ export interface Trace {
   readonly nodes: number;
 }
 
+const EXAMPLE = '{"metadata": {"gap_seconds": 300}, "data": [1, 1, 0]}, with the number of nodes that could run';
 const MAX_TICKS = 10_000_000;
 
 /** @throws SimInputError with the problem and its position */
 export function parseTrace(name: string, text: string): Trace {
   const wrong = (what: string): SimInputError => new SimInputError(`trace ${name}: ${what}`);
+  if (!text.trimStart().startsWith('{')) throw wrong(`not a JSON object such as ${EXAMPLE}`);
   const json = parseJson(text, `trace ${name}`, (message) => new SimInputError(message));
-  if (typeof json !== 'object' || json === null || Array.isArray(json)) throw wrong('not a JSON object');
   const { metadata, data, prices } = json as { metadata?: unknown; data?: unknown; prices?: unknown };
   const gap = typeof metadata === 'object' && metadata !== null ? Reflect.get(metadata, 'gap_seconds') : undefined;
   if (typeof gap !== 'number' || !(gap > 0) || gap > 86_400) {

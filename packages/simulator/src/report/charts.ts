@@ -68,8 +68,9 @@ function costs(report: SimulationReport): Chart {
   };
 }
 
-function savings(report: SimulationReport): Chart {
+function savings(report: SimulationReport): Chart | null {
   const others = report.policies.filter((policy) => policy.policy !== report.baseline);
+  if (others.length === 0) return null;
   const dots = {
     type: 'scatter',
     mode: 'markers+text',
@@ -176,8 +177,9 @@ function reliability(report: SimulationReport): Chart {
     data,
     layout: {
       xaxis: { title: { text: 'USD' } },
-      // Two decimals would turn an availability of 99.996% into 100%.
-      yaxis: { title: { text: axis }, ...(key === 'availabilityPercent' && { hoverformat: '.3f' }) },
+      // Two decimals would turn an availability of 99.996% into 100%, and a slowdown of 1.004 into 1.
+      yaxis: { title: { text: axis }, hoverformat: key === 'meanSlowdown' ? '.4f' : key === 'availabilityPercent' ? '.3f' : ',.2f' },
+      hoverlabel: { namelength: -1 },
     },
     heightPx: 440,
   };

@@ -36,7 +36,7 @@ function summary(report: SimulationReport): string {
   const o = report.options;
   const market =
     o.traces.length > 0
-      ? `recorded capacity of ${o.traces.join(', ')}`
+      ? `recorded capacity of ${o.traces.join(', ')}, with On-Demand at ${priceText(o.onDemandPrice)} per hour, and Spot at ${priceText(o.spotPrice)} unless a trace has prices`
       : `a ${o.market === 'ou' ? 'variable' : 'constant'} market of ${countText(o.zones * o.types, 'capacity pool')} with Spot at ${priceText(o.spotPrice)} per hour, ` +
         `On-Demand at ${priceText(o.onDemandPrice)}, and ${o.preemptionRate} interruptions per instance and hour`;
   switch (o.workload) {
@@ -63,6 +63,7 @@ const ROWS: Readonly<Record<SimulationReport['options']['workload'], readonly (r
     job: [
       ['cost $', 'costUsd', 2],
       ['missed', 'missed', 3],
+      ['finished h', 'finishedHours', 1],
       ['changeovers', 'changeovers', 1],
     ],
     service: [

@@ -98,18 +98,22 @@ function lines(name: string, color: string, width: number) {
     series: { type: 'scatter', mode: 'lines', name, x, y, hoverinfo: 'skip', line: { color, width } },
     add(row: number | string, fromMs: number, toMs: number): void {
       if (toMs <= fromMs) return;
-      x.push(fromMs / HOUR_MS, toMs / HOUR_MS, null);
-      y.push(row, row, null);
+      // A line that is shorter than a pixel is not drawn, so one that continues the last one extends it.
+      if (y.at(-2) === row && x.at(-2) === fromMs / HOUR_MS) x.splice(-2, 1, toMs / HOUR_MS);
+      else {
+        x.push(fromMs / HOUR_MS, toMs / HOUR_MS, null);
+        y.push(row, row, null);
+      }
     },
   };
 }
 
-/** One chart for each of the first policies that used spot. */
+/** One chart for Synkti's row, and one for the first other policy that is not the baseline. */
 export function taskTimelines(report: SimulationReport): Chart[] {
   const all = report.picture?.timelines ?? [];
-  const wanted = all
-    .filter(({ policy }) => policy !== report.baseline)
-    .filter((_, i, list) => i === 0 || i === list.length - 1);
+  const { own } = conclusionOf(report);
+  const other = all.find(({ policy }) => policy !== own && (policy !== report.baseline || all.length === 1));
+  const wanted = [all.find(({ policy }) => policy === own), other].filter((one) => one !== undefined);
   return wanted.map(({ policy, timeline }, index) => {
     const instances = [...timeline.instances].sort((a, b) => a.fromMs - b.fromMs || a.id - b.id).slice(0, MAX_ROWS);
     const rows = new Map(instances.map((instance, row) => [instance.id, row]));

@@ -4,7 +4,7 @@ import type { SimulateOptions } from '../campaign/options.ts';
 type Options = Pick<
   SimulateOptions,
   'workload' | 'base' | 'onDemandAfter' | 'extraReplicas' | 'utilization' | 'replicaRate'
-> & { readonly maxZoneSpotPercent?: number };
+> & { readonly maxZoneSpotPercent?: number; readonly traces: readonly unknown[] };
 
 export interface PolicyGuide {
   readonly does: string;
@@ -24,18 +24,23 @@ const PLACEMENTS: Readonly<Record<string, string>> = {
 
 /** Returns null for a policy of the user. */
 export function guideOf(policy: string, o: Options): PolicyGuide | null {
-  const base = guide(`${o.base} On-Demand, the rest Spot`, `capacity.onDemandBase: ${o.base}`);
   switch (o.workload) {
     case 'tasks': {
       const [, name = '', placement = 'optimal'] = /^(.*?)(?:-(naive|least|optimal))?$/s.exec(policy) ?? [];
       if (name === 'ondemand') return ON_DEMAND;
+      // Only a recorded market runs out of Spot capacity. A cluster then falls back and returns, which these two rows do not.
+      const ifPlentiful = (option: string): string | null => (o.traces.length === 0 ? option : null);
       const found = named(name, {
-        greedy: guide('Only Spot', 'the default while Spot has capacity; always with capacity.onDemandFallback: false'),
+        greedy: guide('Only Spot', 'capacity.onDemandFallback: false'),
         'ondemand-fallback': guide(
-          `On-Demand for a task after ${o.onDemandAfter} interruptions`,
-          `synkti run --on-demand-after ${o.onDemandAfter}`,
+          `Only Spot, but On-Demand for a task after ${o.onDemandAfter} interruptions`,
+          ifPlentiful(`synkti run --on-demand-after ${o.onDemandAfter}`),
         ),
-        base,
+        base: guide(
+          `${o.base} On-Demand, then Spot, and else On-Demand for good`,
+          ifPlentiful(`capacity.onDemandBase: ${o.base}`),
+        ),
+        synkti: guide('Spot, and On-Demand until Spot has capacity again', 'the defaults'),
       });
       const option = placement === 'optimal' ? found?.option : null;
       return found && guide(`${found.does}; tasks continue ${PLACEMENTS[placement]}`, option);
@@ -46,9 +51,10 @@ export function guideOf(policy: string, o: Options): PolicyGuide | null {
         greedy: guide('Spot until only On-Demand can meet the deadline'),
         'greedy-return': guide('Like greedy, but it can return to Spot'),
         'time-sliced': guide('Completes a share of the work in each period'),
-        'uniform-progress': guide('Keeps a constant rate of progress', 'the default for a task with a deadline'),
+        'uniform-progress': guide('Keeps a constant rate of progress, and waits for Spot while it is ahead'),
         'uniform-progress-stay': guide('Like uniform-progress, but it leaves On-Demand only for available Spot'),
-        adaptive: guide('Learns how long Spot capacity lasts', '"policy": "adaptive" in the deadline of a task'),
+        adaptive: guide('Learns how long Spot capacity lasts, and can wait for it'),
+        synkti: guide('Like uniform-progress, but it never waits for Spot', 'the defaults, and a deadline'),
         omniscient: guide('Knows the future, so it is the lower bound of the cost'),
       });
     case 'service':
@@ -58,12 +64,9 @@ export function guideOf(policy: string, o: Options): PolicyGuide | null {
           'Only Spot, in one Availability Zone',
           'subnets in one Availability Zone, and capacity.onDemandFallback: false',
         ),
-        even: guide('Only Spot, in all Availability Zones', 'capacity.onDemandFallback: false'),
-        base,
-        spread: guide(
-          `${o.extraReplicas} extra Spot replicas, and On-Demand while some are missing`,
-          `approximately, capacity.desired raised by ${o.extraReplicas}`,
-        ),
+        even: guide('Only Spot, with a fixed share in each Availability Zone'),
+        base: guide(`${o.base} On-Demand, and the rest like even`),
+        spread: guide(`${o.extraReplicas} extra Spot replicas, and On-Demand while some are missing`),
         synkti: guide('Spot in balanced zones, but never all in one, and else On-Demand', 'the defaults'),
         'synkti-capped': guide(
           `Like synkti, with at most ${o.maxZoneSpotPercent}% of the replicas on Spot in one zone`,
@@ -99,38 +102,17 @@ const named = (name: string, guides: Readonly<Record<string, PolicyGuide>>): Pol
 /** The row that stands for a cluster with the default options. */
 export interface OwnRow {
   readonly policy: string;
-  /** Says which row it is, and how a real cluster differs from it. */
+  /** Says which row it is. */
   readonly text: string;
 }
 
-/** Returns null if the simulation has no such row. @param hasTraces only recorded markets can run out of Spot capacity */
-export function ownRowOf(policies: readonly string[], o: Options, hasTraces: boolean): OwnRow | null {
-  const row = (pattern: RegExp, difference = ''): OwnRow | null => {
-    const policy = policies.find((name) => pattern.test(name));
-    if (policy === undefined) return null;
-    const same = policy.startsWith('synkti') ? `The row ${policy} is Synkti.` : `Synkti uses ${policy}.`;
-    return { policy, text: difference === '' ? same : `Synkti is closest to ${policy}, but ${difference}.` };
-  };
-  const fallsBack = 'it launches On-Demand nodes when Spot has no capacity';
-  switch (o.workload) {
-    case 'tasks':
-      return (
-        (o.base === 0 ? row(/^base(-optimal)?$/) : null) ??
-        row(/^greedy(-optimal)?$/, hasTraces ? `${fallsBack}, like base-optimal with --base 0` : '')
-      );
-    case 'job':
-      return row(/^uniform-progress$/);
-    case 'service':
-      return row(/^synkti$/) ?? row(/^even$/, fallsBack);
-    case 'scaling':
-      return row(/^synkti(-\d+)?$/);
-  }
+/** Returns null if the simulation has no such row. */
+export function ownRowOf(policies: readonly string[], o: Options): OwnRow | null {
+  const policy = policies.find((name) => /^synkti(-optimal)?$/.test(name));
+  if (policy !== undefined) return { policy, text: `The row ${policy} is Synkti with its defaults.` };
+  const scaled = policies.find((name) => o.workload === 'scaling' && /^synkti-\d+$/.test(name));
+  if (scaled !== undefined) return { policy: scaled, text: `The row ${scaled} is Synkti.` };
+  const greedy = policies.find((name) => o.workload === 'tasks' && /^greedy(-optimal)?$/.test(name));
+  if (greedy === undefined || o.traces.length > 0) return null;
+  return { policy: greedy, text: `This market never runs out of Spot capacity, so Synkti behaves like ${greedy}.` };
 }
-
-/** The policy to add if {@link ownRowOf} finds none. */
-export const OWN_POLICY = {
-  tasks: 'greedy-optimal',
-  job: 'uniform-progress',
-  service: 'synkti',
-  scaling: 'synkti',
-} as const;

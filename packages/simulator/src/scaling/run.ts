@@ -10,6 +10,7 @@ import { drawNormal, rounded } from '../draw.ts';
 import { decisionOf } from '../error.ts';
 import { Capacity, type NodeTimes, type SimNode } from '../market/capacity.ts';
 import type { Market } from '../market/market.ts';
+import { defaultSpec, nodesToReturn, TURN_MS } from '../policies/cluster.ts';
 import type { ScalingLimits, ScalingPolicy, ScalingView } from '../policies/scaling.ts';
 
 export interface ScalingOptions extends ScalingLimits, NodeTimes {
@@ -125,11 +126,13 @@ const CLASS = Math.log(1.01);
 
 /**
  * Nodes on spot capacity, equally spread over the pools. A node stops serving at its interruption notice. If no pool has
- * capacity, the fleet uses on-demand nodes.
+ * capacity, the fleet uses on-demand nodes, which return to spot as in a cluster.
  */
 export class Fleet extends Capacity {
   #nodes: SimNode[] = [];
   #interrupted: SimNode[] = [];
+  /** The spot nodes that boot to replace an on-demand node. */
+  readonly #successors = new Map<SimNode, SimNode>();
   #nextMs = 0;
   #noticedAtMs = Number.NEGATIVE_INFINITY;
   #largestPool = 0;
@@ -143,6 +146,7 @@ export class Fleet extends Capacity {
 
   /** Replaces interrupted nodes, and changes the number of nodes. `isReady` starts nodes without a boot. */
   update(nowMs: number, desired: number, isReady = false): void {
+    if (this.#successors.size > 0 || nowMs % TURN_MS === 0) this.#returnToSpot(nowMs);
     if (nowMs < this.#nextMs && desired === this.#nodes.length) return;
     const ended = this.#interrupted.filter(({ interruptedAtMs }) => interruptedAtMs <= nowMs);
     for (const node of ended) this.end(node, node.interruptedAtMs, true);
@@ -151,7 +155,8 @@ export class Fleet extends Capacity {
     this.interruptions += noticed.length;
     this.#interrupted = [...this.#interrupted.filter((node) => !ended.includes(node)), ...noticed];
     this.#nodes = this.#nodes.filter((node) => !noticed.includes(node));
-    while (this.#nodes.length < desired) this.#nodes.push(this.#launch(nowMs, isReady));
+    while (this.#nodes.length < desired)
+      this.#nodes.push(this.#launch(nowMs, isReady) ?? this.launchOnDemand(nowMs, isReady));
     // The newest nodes leave first, because they may not serve yet.
     while (this.#nodes.length > desired) this.end(this.#nodes.pop() as SimNode, nowMs, false);
     this.ready = this.#nodes.filter(({ readyMs }) => readyMs <= nowMs).length;
@@ -161,7 +166,25 @@ export class Fleet extends Capacity {
   }
 
   close(nowMs: number): void {
-    for (const node of [...this.#nodes, ...this.#interrupted]) this.end(node, nowMs, false);
+    for (const node of [...this.#nodes, ...this.#interrupted, ...this.#successors.values()])
+      this.end(node, nowMs, false);
+  }
+
+  #returnToSpot(nowMs: number): void {
+    const mayStart = this.#successors.size === 0 && this.#nodes.some(({ lane }) => lane === -1);
+    for (const old of mayStart ? nodesToReturn(defaultSpec(this, 'service', 0), this.#nodes, nowMs) : []) {
+      const next = this.#launch(nowMs, false);
+      if (next !== null) this.#successors.set(old, next);
+    }
+    for (const [old, next] of this.#successors) {
+      const isLost = next.noticeAtMs <= nowMs;
+      if (!isLost && next.readyMs > nowMs) continue;
+      this.#successors.delete(old);
+      const index = isLost ? -1 : this.#nodes.indexOf(old);
+      if (index !== -1) this.#nodes[index] = next;
+      this.end(index === -1 ? next : old, nowMs, isLost);
+      this.#nextMs = nowMs;
+    }
   }
 
   #counts(): number[] {
@@ -170,14 +193,15 @@ export class Fleet extends Capacity {
     return counts;
   }
 
-  #launch(nowMs: number, isReady: boolean): SimNode {
+  /** Null: no pool has capacity. */
+  #launch(nowMs: number, isReady: boolean): SimNode | null {
     const counts = this.#counts();
     const order = counts.map((_, pool) => pool).sort((a, b) => (counts[a] ?? 0) - (counts[b] ?? 0) || a - b);
     for (const pool of order) {
       const node = this.launchSpot(pool, nowMs, isReady);
       if (node !== null) return node;
     }
-    return this.launchOnDemand(nowMs, isReady);
+    return null;
   }
 }
 

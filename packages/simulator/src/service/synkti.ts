@@ -12,15 +12,14 @@ import { resized } from '@synkti/core/scaling/size';
 import { placedNodes, RECLAIMED_POOL_MS } from '@synkti/core/slots/pool-facts';
 import { choosePools, type PoolFacts, poolsIn } from '@synkti/core/slots/pools';
 import { fullZones, placesBeside, withinShare } from '@synkti/core/slots/zone-share';
-import { Field } from '@synkti/core/spec/field';
 import { DEFAULT_POLICY } from '@synkti/core/spec/policy';
 import { DEFAULT_SCALING, type Spec, slotsOf } from '@synkti/core/spec/spec';
-import { readWorkload } from '@synkti/core/spec/workloads';
 import { hasZoneShare, zoneSpotLimit } from '@synkti/core/spec/zone-share';
 import { monoMs, wallMs } from '@synkti/core/time';
-import { HOUR_MS, MINUTE_MS } from '@synkti/core/units';
+import { HOUR_MS } from '@synkti/core/units';
 import type { Capacity, SimNode } from '../market/capacity.ts';
 import type { Market } from '../market/market.ts';
+import { defaultSpec, SPOT_ATTEMPTS, TURN_MS } from '../policies/cluster.ts';
 import type { Fleet, FleetCounts } from './fleet.ts';
 
 /** The options of the construct that a row stands for. */
@@ -34,9 +33,6 @@ export interface SynktiService {
   readonly overprovision: number | null;
 }
 
-/** The defaults of `failover.reconcileInterval` and `capacity.spotAttempts`. */
-const RECONCILE_MS = 5 * MINUTE_MS;
-const SPOT_ATTEMPTS = 3;
 /** An estimate for a request that EC2 refuses, with its claim and its share of the backoff. */
 const REFUSAL_MS = 2_000;
 
@@ -77,7 +73,7 @@ export class SynktiFleet implements Fleet {
       if (inSlot.every(({ noticeAtMs }) => noticeAtMs <= nowMs))
         this.#launch(slot, inSlot.length > 0 ? 'stay' : 'fill', true, nowMs);
     }
-    if (nowMs % RECONCILE_MS === 0) this.#reconcile(nowMs);
+    if (nowMs % TURN_MS === 0) this.#reconcile(nowMs);
   }
 
   #endNodes(nowMs: number): void {
@@ -189,31 +185,15 @@ export class SynktiFleet implements Fleet {
   }
 }
 
-function specFor({ pools }: Market, service: SynktiService, replicas: number, peakRate: number): Spec {
+function specFor(market: Market, service: SynktiService, replicas: number, peakRate: number): Spec {
   const { balanceZones, maxZoneSpotPercent, spare, overprovision } = service;
   const desired = replicas + spare;
   const targets = [{ metric: 'requests', perNode: Math.max(peakRate, 1e-9) / replicas }] as const;
   const limits = { min: desired, max: desired + (overprovision ?? 0), schedule: [], ...DEFAULT_SCALING };
+  const spec = defaultSpec(market, 'service', desired);
   return {
-    format: 1,
-    version: 1,
-    cluster: 'simulated',
-    clusterUid: 'simulated',
-    bucket: '',
-    desired,
+    ...spec,
     ...(overprovision === null ? {} : { scaling: { ...limits, targets, overprovision } }),
-    launch: {
-      templateId: '',
-      templateVersion: 1,
-      pools: pools.map(({ zone }, pool) => ({ instanceType: `type-${pool}`, zone, subnetId: '' })),
-      onDemandAfter: SPOT_ATTEMPTS,
-      balanceZones,
-      ...(maxZoneSpotPercent !== undefined && { maxZoneSpotPercent }),
-    },
-    workloads: [
-      readWorkload(new Field('workload', { name: 'service', kind: 'process', command: ['service'], port: 80 })),
-    ],
-    policy: DEFAULT_POLICY,
-    gossip: { preset: 'lan', port: 1, secretId: '' },
+    launch: { ...spec.launch, balanceZones, ...(maxZoneSpotPercent !== undefined && { maxZoneSpotPercent }) },
   };
 }

@@ -1,10 +1,11 @@
 import { parseJson } from '@synkti/core/text/json-syntax';
-import { DEFAULTS, resolveOptions, type SimulateOptions } from '../campaign/options.ts';
+import { DEFAULT_POLICIES, DEFAULTS, resolveOptions, type SimulateOptions } from '../campaign/options.ts';
 import { checkPolicies } from '../campaign/simulate.ts';
 import { SimInputError } from '../error.ts';
 
-/** The policies are part of a sweep's ID. With this fixed list, a sweep of an earlier release can continue. */
-const SERVICE_POLICIES = ['ondemand', 'single', 'even', 'base', 'spread'];
+/** The policies are part of a sweep's ID, which must not change. So by default, only a sweep of the scaling has the row `synkti`. */
+const policiesOf = ({ workload = 'tasks' }: Partial<SimulateOptions>): readonly string[] =>
+  DEFAULT_POLICIES[workload]?.filter((name) => name !== 'synkti' || workload === 'scaling') ?? [];
 
 /** A grid of scenarios: shared options, and axes whose values set more options. */
 export interface Grid {
@@ -103,9 +104,7 @@ export function scenariosOf(grid: Grid): Scenario[] {
   }
   return combinations.map(({ labels, set }, index) => {
     try {
-      const options = resolveOptions(
-        set.workload === 'service' && !set.policies?.length ? { ...set, policies: SERVICE_POLICIES } : set,
-      );
+      const options = resolveOptions(set.policies?.length ? set : { ...set, policies: policiesOf(set) });
       checkPolicies(options, null);
       return { index, labels, options };
     } catch (error) {

@@ -3,8 +3,9 @@ import { type PlacementStrategy, planPlacement } from '@synkti/core/placement/pl
 import { HOUR_MS, MIB } from '@synkti/core/units';
 import { decisionOf } from '../error.ts';
 import type { Market } from '../market/market.ts';
+import { defaultSpec, nodesToReturn, TURN_MS } from '../policies/cluster.ts';
 import type { TaskChoice, TaskPolicy, TaskView } from '../policies/task.ts';
-import { Fleet, type FleetOptions, type Instance, modelName } from './fleet.ts';
+import { Fleet, type FleetOptions, type Instance, type Kind, modelName } from './fleet.ts';
 import { EventHeap, type Timed } from './heap.ts';
 import { emptyResult, summarize, type TaskResult, type Timeline } from './result.ts';
 import type { Workload } from './workload.ts';
@@ -23,6 +24,8 @@ export interface EngineOptions extends FleetOptions {
   /** An instance without a task terminates after this time. */
   readonly idleTimeoutMs: number;
   readonly migration: PlacementStrategy;
+  /** True if launches use On-Demand while Spot has no capacity, and those instances return to Spot as in a cluster. */
+  readonly fallsBack?: boolean;
   /** End of the simulation. Tasks that are not done then count as unfinished. */
   readonly endMs: number;
   readonly withTimeline: boolean;
@@ -37,10 +40,11 @@ interface Moving {
 
 type Event =
   | { readonly type: 'finish'; readonly task: number; readonly start: number }
-  | { readonly type: 'notice' | 'reclaim'; readonly instance: number }
+  | { readonly type: 'notice' | 'reclaim' | 'drained'; readonly instance: number }
+  | { readonly type: 'hand-over'; readonly instance: number; readonly successor: Instance }
   | { readonly type: 'look'; readonly instance: number; readonly launchedMs: number; readonly order: number }
   | { readonly type: 'idle'; readonly instance: number; readonly uses: number }
-  | { readonly type: 'retry' };
+  | { readonly type: 'retry' | 'turn' };
 
 const RETRY_MS = 300_000;
 /** How far ahead the engine asks the market for interruptions, so that the market draws no more than needed. */
@@ -75,6 +79,7 @@ class TaskSimulation {
   readonly #storedMiB: Float64Array;
   #waiting: number[] = [];
   #retryAtMs = Number.POSITIVE_INFINITY;
+  #hasTurn = false;
   #nowMs = 0;
 
   constructor(market: Market, workload: Workload, policy: TaskPolicy, options: EngineOptions) {
@@ -131,6 +136,15 @@ class TaskSimulation {
         this.#fleet.end(instance, this.#nowMs, false);
         this.#retry();
         return;
+      case 'turn':
+        this.#turn();
+        return;
+      case 'hand-over':
+        this.#handOver(instance, event.successor);
+        return;
+      case 'drained':
+        if (instance !== undefined) this.#fleet.end(instance, this.#nowMs, false);
+        return;
       case 'retry':
         this.#retryAtMs = Number.POSITIVE_INFINITY;
         this.#retry();
@@ -177,9 +191,53 @@ class TaskSimulation {
     const shared = this.#fleet.find(memoryMiB, model, onDemand);
     if (shared !== null) return shared;
     const pool = onDemand ? 0 : this.#spotPool(choice);
-    const launched = pool === -1 ? null : this.#fleet.launch(onDemand ? 'on-demand' : 'spot', pool, model, this.#nowMs);
+    if (pool !== -1 || !this.#options.fallsBack) return this.#launch(onDemand ? 'on-demand' : 'spot', pool, model);
+    this.#planTurn();
+    return this.#launch('on-demand', 0, model);
+  }
+
+  /** @param pool -1 if none has capacity */
+  #launch(kind: Kind, pool: number, model: number): Instance | null {
+    const launched = pool === -1 ? null : this.#fleet.launch(kind, pool, model, this.#nowMs);
     this.#lookAhead(launched, this.#nowMs, this.#events.reserve(2));
     return launched;
+  }
+
+  #planTurn(): void {
+    if (!this.#hasTurn) this.#events.push(this.#nowMs + TURN_MS, { type: 'turn' });
+    this.#hasTurn = true;
+  }
+
+  /** Launches the successors of the On-Demand instances that may return to Spot. */
+  #turn(): void {
+    this.#hasTurn = false;
+    if (this.#fleet.live['on-demand'] === 0) return;
+    this.#planTurn();
+    const pool = this.#spotPool({ kind: 'spot' });
+    const nodes = pool === -1 ? [] : [...this.#fleet.instances.values()];
+    if (nodes.length === 0 || nodes.some(({ closing }) => closing)) return;
+    for (const old of nodesToReturn(defaultSpec(this.#market, 'tasks', 0), nodes, this.#nowMs)) {
+      const successor = this.#launch('spot', pool, this.#work.model[[...old.tasks][0] ?? 0] as number);
+      if (successor === null) return;
+      this.#events.push(successor.readyMs, { type: 'hand-over', instance: old.id, successor });
+      this.#events.push(successor.readyMs + this.#options.idleTimeoutMs, {
+        type: 'idle',
+        instance: successor.id,
+        uses: 0,
+      });
+    }
+  }
+
+  /** A planned move has no deadline, so each task saves all of its work. */
+  #handOver(old: Instance | undefined, successor: Instance): void {
+    if (old === undefined || old.closing || successor.closing) return;
+    this.#fleet.close(old);
+    const save = (task: number): Moving =>
+      this.#save(task, { kind: 'full', startMs: 0 }, old, Number.POSITIVE_INFINITY);
+    const moving = [...old.tasks].map(save);
+    const savedInMs = Math.max(0, ...moving.map((one) => one.savedInMs));
+    this.#events.push(this.#nowMs + savedInMs, { type: 'drained', instance: old.id });
+    this.#migrate(moving, old);
   }
 
   /** Plans the end of an instance, or the next check for it. At equal times, its end has the order of its launch. */
@@ -317,7 +375,12 @@ class TaskSimulation {
   }
 
   /** Records the saved progress of a task, and removes the task from its instance. An incomplete upload saves nothing. */
-  #save(task: number, { kind, startMs }: Evacuation, instance: Instance, windowMs: number): Moving {
+  #save(
+    task: number,
+    { kind, startMs }: Pick<Evacuation, 'kind' | 'startMs'>,
+    instance: Instance,
+    windowMs: number,
+  ): Moving {
     const savedInMs = startMs + this.#transferMs(this.#work.stateMiB[task] as number);
     const complete = kind !== 'restart' && savedInMs <= windowMs;
     // A final state contains the work until the task stops, and a marked state contains the work until now.
