@@ -4,6 +4,7 @@ import { isAtOrBelow } from './queue/files/file-names.ts';
 import { pathsText } from './queue/files/path-list.ts';
 import { checkpointPathOf, hasAutomaticCheckpoints, mayLeaveFiles, outputPathOf } from './queue/files/task-folders.ts';
 import type { TaskSpec } from './queue/task.ts';
+import { isSave } from './resume.ts';
 
 /** A file that this execution has written, or that its checkpoint has restored. */
 export interface WrittenFile {
@@ -119,11 +120,14 @@ export class WrittenFiles {
     ];
   }
 
-  #unsavedNotes({ program, markedMs, nowMs }: Look): string[] {
+  #unsavedNotes({ files, program, markedMs, nowMs }: Look): string[] {
     const ranMs = nowMs - this.#startedMs;
     const endingMs = ranMs < ENDING_MS ? 0 : Math.min(ENDING_MS, ranMs / 5);
     const hasSaved = markedMs !== null || (this.#firstSavedMs !== null && this.#firstSavedMs <= nowMs - endingMs);
-    if (program !== 'ended' || hasSaved || this.#isResumed) return [];
+    // A save that the program has replaced since the last look shows only its latest time, but the user has named this one.
+    const pattern = this.#spec.checkpoint?.resume?.pattern;
+    const hasNamedSave = pattern !== undefined && files.some(({ path }) => isSave(pattern, path));
+    if (program !== 'ended' || hasSaved || hasNamedSave || this.#isResumed) return [];
     return [
       'The task saved nothing while it ran. Unless it saves when it gets a signal, an interruption would start it over. Save its state regularly, for example with synkti.checkpoint.',
     ];

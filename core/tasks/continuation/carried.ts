@@ -6,6 +6,7 @@
 import { sum } from '../../sum.ts';
 import { countText, showSpan, timeText } from '../../text/format.ts';
 import type { RealRun } from '../queue/continuation/continuation-format.ts';
+import { metadataOf } from '../queue/metadata.ts';
 import { type Lease, type TaskRecord, taskKey } from '../queue/task.ts';
 
 /** All other fields are copied, also those of a later release. The checkpoints stay with the source. */
@@ -19,7 +20,9 @@ export function realRunOf({ spec, lease }: TaskRecord): RealRun | undefined {
   const last = lease.attempts.at(-1);
   if (last === undefined) return undefined;
   const lengths = lease.attempts.map(({ startedMs, endedMs }) => Math.max(0, (endedMs ?? startedMs) - startedMs));
+  const { commit, dirty = false } = metadataOf(spec).labels ?? {};
   return {
+    ...(commit !== undefined && { commit, dirty }),
     task: taskKey(spec),
     startedMs: last.startedMs,
     endedMs: last.endedMs ?? last.startedMs,

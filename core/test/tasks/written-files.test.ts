@@ -6,9 +6,9 @@ import { storedFolder } from '../../tasks/queue/files/task-folders.ts';
 import { type Look, WrittenFiles } from '../../tasks/written-files.ts';
 
 /** Each file has the second of its creation, and of its last change. The program starts at second 100. */
-function watch(folder: string, isResumed = false) {
+function watch(folder: string, isResumed = false, more = {}) {
   const spec = {
-    checkpoint: { folder: storedFolder(folder) },
+    checkpoint: { folder: storedFolder(folder), ...more },
     output: 'out',
     requires: ['wholeWorkdir'],
     runPlace: {},
@@ -107,4 +107,10 @@ it('carries a change of the data to all later executions, also without its names
   expect(compareData(compareData(compareData(null, first), second), second).changes).toEqual([
     expect.stringContaining('s3://a had changed'),
   ]);
+});
+
+it('takes the file of --resume-from for a save, although only its last version was seen', () => {
+  const said = (more: object) => watch('.', false, more)(120, { 'last.pt': [120] }, 'ended').said;
+  expect(said({})).toContain('saved nothing');
+  expect(said({ resume: { pattern: '*.pt' } })).toBe('');
 });

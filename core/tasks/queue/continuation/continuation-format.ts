@@ -72,6 +72,9 @@ const REAL_RUN = {
   /** This is the sum over all executions. */
   durationMs: (field) => field.integer(0, Number.MAX_SAFE_INTEGER),
   executions: (field) => field.integer(1, BOUNDS.fencingToken),
+  /** The labels of that run. */
+  commit: optional((field) => field.text(/^.*$/s, 'a commit')),
+  dirty: optional((field) => field.boolean(false)),
 } satisfies Readers;
 
 /** The run that has computed the results of a carried member, however often they were carried since. */

@@ -86,6 +86,10 @@ function chosen(flags: DrillFlags, count: number, view: ClusterView): readonly N
       throw new UserError(
         `${nodeText(wrong)} already drains. Select another node. To list the nodes, run:\n  synkti status`,
       );
+    if (wrong?.node.lifecycle === 'spot' && wrong.node.state === 'pending')
+      throw new UserError(
+        `EC2 still lists ${nodeText(wrong)} as pending, and FIS needs a running node. Try again in a minute.`,
+      );
     if (wrong !== undefined)
       throw new UserError(`${nodeText(wrong)} is not a running spot node. FIS interrupts only spot nodes.`);
     if (rows.length > MAX_TARGETS)

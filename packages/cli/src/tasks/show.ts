@@ -94,7 +94,7 @@ export function showText(shown: ShownTask, c: Colors, options: ShowOptions = {})
     ...waitFacts(waiting),
     ...idleFacts(task, nowMs),
     ['Submitted', `${timeText(task.submittedMs)} UTC, ${showSpan(nowMs - task.submittedMs)} ago`],
-    ...labelFacts([labelsOf(spec)]),
+    ...labelFacts([labelsOf(spec, lease)]),
   ];
   if (task.isIdReused) facts.push(['Conflict', `${reusedIdText(task.id)}.`]);
   if (until !== null) facts.push(['Ended', `${timeText(until)} UTC, ${showSpan(until - task.submittedMs)} after`]);
@@ -322,7 +322,7 @@ export const showJson = (task: TaskView, spec: TaskSpec | null, cost: Cost, buck
   overdue: task.overdue,
   idle: task.idle ?? null,
   submittedMs: task.submittedMs,
-  ...labelsOf(spec),
+  ...labelsOf(spec, task.lease),
   endedMs: endedMs(task),
   ended: isFinal(task.state),
   costUsd: cost.usd,

@@ -44,8 +44,10 @@ export const LOSES_LINES =
 const HALF_WRITTEN = 'If it skips files that already exist, let it write each under another name, and then rename it.';
 export const CHECK_STATE =
   'Check that the program saves and loads all that its later steps use: the number of the next step, each random generator, and values such as totals or the best score so far.';
-export const RESUME_ARGUMENTS =
-  'Let it load its last save at its start. If it does that only with an argument, add --resume-from with the name of its saved file, and --resume-args with that argument.';
+export const resumeAdvice = (task: OwnTask | undefined): string =>
+  task?.checkpoint?.resume === undefined
+    ? 'Let it load its last save at its start. If it does that only with an argument, add --resume-from with the name of its saved file, and --resume-args with that argument.'
+    : 'It got its last save as an argument. Check that it continues with the next step, and that it counts its steps from the very first one.';
 
 export const isText = ({ expected, actual }: Difference): boolean =>
   expected?.isText === true && actual?.isText === true;
@@ -64,6 +66,10 @@ export function fixForDifferences(compared: Compared, hasStraySteps: boolean): F
   const { task, end, different, equal } = compared;
   if (lostFiles(task).length > 0) return keepAllFiles(lostFiles(task), task.checkpoint?.folder);
   if (end !== null) return { text: whatBroke(task) };
+  const ownCopies = different.filter(({ isPerExecution }) => isPerExecution);
+  if (ownCopies.length === different.length) {
+    return orExclude(`Each execution has written its own ${namesOf(ownCopies)}, and the last one differs.`, ownCopies);
+  }
   if (different.every(mayBeEqual)) {
     const text = `Pickle can write other bytes for the same value, so load and compare both versions. If they differ: ${CHECK_STATE}`;
     const isSave = ({ path }: Difference): boolean => SAVE_NAME.test(path) || path === task.checkpoint?.resume?.pattern;

@@ -27,6 +27,7 @@ import { findStartOver, type StartOver } from '../same-result/starting-over.ts';
 import { courseOf, RECORD } from '../same-result/trace.ts';
 import { executionsOf, isEmpty, wasInterrupted } from '../tasks/own/executions.ts';
 import type { OwnTask } from '../tasks/own/facts.ts';
+import { printsOnlyCounters } from './counters.ts';
 import { refusedOperation } from './determinism.ts';
 import { findDivergence } from './divergence.ts';
 import {
@@ -39,7 +40,7 @@ import {
   lostFiles,
   mayBeEqual,
   orExclude,
-  RESUME_ARGUMENTS,
+  resumeAdvice,
 } from './fixes.ts';
 import { doubtfulState } from './saved-state.ts';
 import { findStraySteps, type StraySteps } from './stray-steps.ts';
@@ -66,7 +67,7 @@ export interface Evidence extends SameResultFacts {
 
 /** This value of `--exclude` stands for the home directory, as `(log)` does for the log. */
 const HOME = '(home)';
-const LONGER = 'Rehearse with an input that takes 20 s or more, and that lets the program save several times.';
+const USUAL_LENGTH_MS = 20_000;
 
 const failed = (headline: string, fix: Fix | null): Judgment => ({ outcome: 'failed', headline, fix });
 const unproven = (headline: string, fix: Fix): Judgment => ({ outcome: 'unproven', headline, fix });
@@ -77,6 +78,12 @@ const after = (facts: string, fix: Fix): Fix => ({ ...fix, text: `${facts} ${fix
 /** The task of the run with which the others are compared. */
 export const referenceOf = ({ runs, needingSaves }: SameResultFacts): OwnTask | undefined =>
   tasksOf(needingSaves.length > 0 ? runOf(runs, 'undisturbed') : runs[0])[0];
+
+function longer(evidence: Evidence): string {
+  const reference = referenceOf(evidence);
+  const length = ((reference && lengthOf(reference)) ?? 0) < USUAL_LENGTH_MS ? '20 s or more' : 'longer';
+  return `Rehearse with an input that takes ${length}, and that lets the program save several times.`;
+}
 
 export function verdictOf(evidence: Evidence): Verdict {
   const { comparisons } = evidence;
@@ -102,6 +109,10 @@ export function verdictOf(evidence: Evidence): Verdict {
     ['Plain run', lengthMs == null ? '' : `Done after ${seconds(lengthMs)}.`],
     [RUN_TEXT.notice.name, notice ?? ''],
     [RUN_TEXT.crash.name, crash ?? ''],
+    [
+      'Compared',
+      namesOf(faulted.flatMap(({ compared, different }) => [...different, ...compared.map((path) => ({ path }))])),
+    ],
     ['Not compared', gapText],
   ];
   return {
@@ -109,10 +120,10 @@ export function verdictOf(evidence: Evidence): Verdict {
       judgeUndisturbed(evidence) ??
       judgeOutsideFiles(evidence) ??
       judgeDifferences(evidence, startOver, stray) ??
-      (startOver?.isClear ? judgeStartOver(startOver) : null) ??
+      (startOver?.isClear ? judgeStartOver(startOver, faulted) : null) ??
       judgeLosses(faulted) ??
       judgeProof(evidence, faulted) ??
-      (startOver && judgeStartOver(startOver)) ??
+      (startOver && judgeStartOver(startOver, faulted)) ??
       (stray && judgeStraySteps(stray, faulted)) ??
       judgeRoundedTimes(faulted) ??
       judgeState(evidence) ??
@@ -212,27 +223,29 @@ function judgeDifferences(evidence: Evidence, startOver: StartOver | null, stray
     end === null ? `${matchText(compared)} after a ${fault}.` : `after a ${fault}, ${matchText(compared)}.`;
   const first = firstDifferenceText(compared);
   if (startOver?.isClear && lostFiles(task).length === 0)
-    return failed(headline, after(`${first} The program starts over.`, judgeStartOver(startOver).fix));
+    return failed(headline, after(`${first} The program starts over.`, judgeStartOver(startOver, [compared]).fix));
   const fix = after(
     `${first} ${divergenceOf(evidence, fault, compared)}`.trim(),
     fixForDifferences(compared, stray !== null),
   );
   // Beside its files, a program may print its result, or only a count of what it has skipped.
-  const isDoubt = end === null && sameFiles > 0 && different.every((one) => isPrinted(one) || mayBeEqual(one));
+  const isDoubt =
+    end === null && sameFiles > 0 && different.every((one) => isPrinted(one) || mayBeEqual(one) || one.isPerExecution);
   return isDoubt ? unproven(headline, fix) : failed(headline, fix);
 }
 
-function judgeStartOver({ isClear, evidence }: StartOver): Judgment & { readonly fix: Fix } {
+function judgeStartOver(
+  { isClear, evidence }: StartOver,
+  faulted: readonly Compared[],
+): Judgment & { readonly fix: Fix } {
+  const advice = resumeAdvice(faulted[0]?.task);
+  const match = faulted.every(({ equal }) => equal > 0) ? 'the results match, but ' : '';
   if (isClear) {
-    const headline = 'the results match, but the program starts over although it has a checkpoint.';
-    return { outcome: 'failed', headline, fix: { text: `${evidence} ${RESUME_ARGUMENTS}` } };
+    const headline = `${match}the program starts over although it has a checkpoint.`;
+    return { outcome: 'failed', headline, fix: { text: `${evidence} ${advice}` } };
   }
-  const text = `${evidence} If most of that is its start, rehearse with a longer input, and let it print a line for each step. Otherwise, it starts over. ${RESUME_ARGUMENTS}`;
-  return {
-    outcome: 'unproven',
-    headline: 'the results match, but the program may not use its checkpoint.',
-    fix: { text },
-  };
+  const text = `${evidence} If most of that is its start, rehearse with a longer input, and let it print a line for each step. Otherwise, it starts over. ${advice}`;
+  return { outcome: 'unproven', headline: `${match}the program may not use its checkpoint.`, fix: { text } };
 }
 
 /** A file with times cannot be compared, but its loss shows all the same. */
@@ -262,13 +275,15 @@ function judgeProof(evidence: Evidence, faulted: readonly Compared[]): Judgment 
     return BUSY;
   }
   if (faulted.length < FAULTS.length || !faulted.every(wasHit)) {
-    return unproven('the program ended before it could be interrupted.', { text: LONGER });
+    return unproven('the program ended before it could be interrupted.', { text: longer(evidence) });
   }
   const lateSave = problems.find(({ id }) => !id.startsWith('same-after'));
   if (expectsSaves && lateSave?.tooBusy) return BUSY;
   if (expectsSaves && lateSave !== undefined) {
+    const isNotified = faulted.some(({ task }) => task.checkpoint?.notify.by !== 'none');
+    const notify = isNotified ? ' If the program does not save on SIGUSR1, add --notify none.' : '';
     return failed(lateSave.cause ?? lateSave.because[0] ?? '', {
-      text: 'Write each save under another name, rename it, and then replace the marker. If the program does not save on SIGUSR1, add --notify none. If the save is slow, make the checkpoint smaller.',
+      text: `Write each save under another name, rename it, and then replace the marker.${notify} If the save is slow, make the checkpoint smaller.`,
     });
   }
   const restarted = faulted.find(({ isTested }) => !isTested)?.task;
@@ -278,7 +293,9 @@ function judgeProof(evidence: Evidence, faulted: readonly Compared[]): Judgment 
     const elsewhere = { text: `${folder}/ stayed empty. If the program saves elsewhere:`, flags: { checkpoint: '.' } };
     return unproven(
       'the program had saved nothing, so it started over.',
-      hasNoSave ? elsewhere : { text: `Save its state regularly, for example with synkti.checkpoint. ${LONGER}` },
+      hasNoSave
+        ? elsewhere
+        : { text: `Save its state regularly, for example with synkti.checkpoint. ${longer(evidence)}` },
     );
   }
   const random = faulted.flatMap(({ notComparable, withoutTimes, equal }) =>
@@ -291,13 +308,28 @@ function judgeProof(evidence: Evidence, faulted: readonly Compared[]): Judgment 
     const text =
       'Set the random seeds, sort sets before you use their order, and keep times and IDs out of the results and their names.';
     // Leaving out everything would prove nothing.
-    const fix = faulted.every(({ equal }) => equal > 0) ? orExclude(text, random) : { text };
+    const fix = faulted.every((one) => one.equal > 0 && !hasOnlyCounters(evidence, one))
+      ? orExclude(text, random)
+      : { text };
     return unproven(`two plain runs disagree on ${namesOf(random)}.`, fix);
+  }
+  const isResult = (path: string): boolean => statePathOf(path) === null && !isPrinted({ path }) && !RECORD.test(path);
+  if (faulted.some((one) => one.equal > 0 && one.excluded.some(isResult) && hasOnlyCounters(evidence, one))) {
+    return unproven('all result files are excluded, and the last printed lines only count the steps.', {
+      text: 'Exclude less, or let the program print its final result.',
+    });
   }
   if (faulted.every(({ equal }) => equal > 0)) return null;
   return unproven('the program left nothing to compare.', {
     text: 'Let it print its final result, or write it to a file that --output and --exclude leave in.',
   });
+}
+
+/** True if no file backs the comparison, and what the program prints last would be equal after any resume. */
+function hasOnlyCounters({ runs, results }: Evidence, { task, compared }: Compared): boolean {
+  if (task.checkpoint === null || !compared.every((path) => isPrinted({ path }))) return false;
+  const lineCount = compared.includes(LOG) ? results?.get('plain')?.files.get(task.key)?.get(LOG)?.lines : 1;
+  return printsOnlyCounters(guideOf(runs)?.trace ?? [], lineCount ?? 1);
 }
 
 function judgeStraySteps({ fault, evidence }: StraySteps, faulted: readonly Compared[]): Judgment {
@@ -314,9 +346,7 @@ function judgeStraySteps({ fault, evidence }: StraySteps, faulted: readonly Comp
 /** A result such as a simulated time can be as long as the run by chance. */
 function judgeRoundedTimes(faulted: readonly Compared[]): Judgment | null {
   const files = faulted.flatMap(({ notComparable }) => notComparable.filter((one) => one.rounded && !isPrinted(one)));
-  const exclude = [
-    ...new Set(files.flatMap(({ path, rounded = [] }) => rounded.map((field) => exclusionOf(path, field)))),
-  ];
+  const exclude = [...new Set(files.flatMap((file) => (file.rounded ?? []).map((field) => exclusionOf(file, field))))];
   if (exclude.length === 0) return null;
   return unproven(`the results match, except for a number in ${gapName(files[0] as Difference)}.`, {
     text: `Two plain runs agree on that number, but it is close to their running time. ${CHECK_STATE} If it only measures the time, leave that field out:`,
@@ -350,6 +380,6 @@ function pass(evidence: Evidence, faulted: readonly Compared[]): Judgment {
   }
   if (evidence.runs.some(({ moments }) => moments?.some(({ isLate }) => isLate)))
     return { outcome: 'passed', headline: `${same}. Other moments were not tested.`, fix: null };
-  const text = `A mistake that shows only then, such as an unsaved best score, may remain. ${LONGER}`;
+  const text = `A mistake that shows only then, such as an unsaved best score, may remain. ${longer(evidence)}`;
   return { outcome: 'passed', headline: `${same}, but no interruption came late in the run.`, fix: { text } };
 }

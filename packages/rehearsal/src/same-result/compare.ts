@@ -5,6 +5,7 @@ import type { OwnTask } from '../tasks/own/facts.ts';
 import type { EarlyFiles } from './early-files.ts';
 import { withoutNumbers } from './fields.ts';
 import { type MeasuredTimes, measuredTimesOf } from './measured-times.ts';
+import { pairingOf } from './paired-paths.ts';
 import { type Files, LAST_LINE, LOG, type Results, type Stored } from './results.ts';
 import { compareFields, type PerRun } from './stable-fields.ts';
 
@@ -27,6 +28,10 @@ export interface Difference {
   readonly rounded?: readonly string[];
   /** True if it has fewer lines than in the plain runs, which agree on their number. */
   readonly hasLostLines?: true;
+  /** The names in its path that are new in each run: see paired-paths.ts. */
+  readonly varying?: readonly string[];
+  /** True if each execution has written its own, and that can explain the difference: an earlier one is equal, or the last is shorter. */
+  readonly isPerExecution?: true;
 }
 
 export interface Reader {
@@ -44,6 +49,8 @@ export interface TaskComparison {
   readonly equal: number;
   /** The number of equal files that the task has written, without what it has printed. */
   readonly sameFiles: number;
+  /** The paths that `equal` counts. */
+  readonly compared: readonly string[];
   readonly different: readonly Difference[];
   /** The files that also differ between the two plain runs. */
   readonly notComparable: readonly Difference[];
@@ -89,6 +96,7 @@ export function compareResults(
       isTested: isTested(task),
       end,
       equal: countWritten(results, early.length, reference),
+      compared: results.flatMap(([path, { bytes }]) => (bytes > 0 && !submitted.includes(path) ? path : [])),
       sameFiles:
         early.length +
         countWritten(
@@ -134,7 +142,12 @@ export const LOG_FILE = /\.log$|(^|\/)logs?(\/|\.txt$)/;
 const WANDB_RUN = /(^|\/)wandb\/(offline-)?run-[^/]+\//;
 
 function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
-  const { files, first, second = first, atFault, lengthMs, times } = versions;
+  const { first, lengthMs, times } = versions;
+  const pairing = pairingOf(first.keys(), (versions.second ?? first).keys());
+  const latest = <File>(run: ReadonlyMap<string, File>): Map<string, File | undefined> =>
+    new Map([...pairing.pair(run)].map(([path, all]) => [path, all.at(-1)]));
+  const [files, second] = [latest(versions.files), latest(versions.second ?? first)];
+  const [atFault, ofExecutions] = [versions.atFault && latest(versions.atFault), pairing.pair(versions.files)];
   const withoutTimes: string[] = [];
   const timeFields: string[] = [];
   const early: string[] = [];
@@ -146,8 +159,17 @@ function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
   const changingNames = new Set([...first.keys()].filter((path) => !second.has(path)).map(withoutNumbers));
   for (const path of [...new Set([...first.keys(), ...second.keys(), ...files.keys()])].sort(inOrder)) {
     const [expected = null, again = null, actual = null] = [first, second, files].map((run) => run.get(path));
-    const hasLostLines = actual !== null && actual.lines < (expected?.lines ?? 0) && expected?.lines === again?.lines;
-    const difference = { path, expected, actual, ...(hasLostLines && { hasLostLines }) };
+    const parts = ofExecutions.get(path) ?? [];
+    const isShorter = actual !== null && actual.lines < (expected?.lines ?? 0) && expected?.lines === again?.lines;
+    const isPerExecution = parts.length > 1 && (isShorter || parts.some(({ sha256 }) => sha256 === expected?.sha256));
+    const varying = path.split('/').filter((name) => pairing.varying.includes(name));
+    const difference: Difference = {
+      path,
+      expected,
+      actual,
+      ...(isPerExecution ? { isPerExecution } : isShorter && { hasLostLines: true }),
+      ...(varying.length > 0 && { varying }),
+    };
     const isEqual = expected?.sha256 === again?.sha256 && expected?.sha256 === actual?.sha256;
     const hasFields = !isEqual && versions.second !== undefined && !LOG_FILE.test(path) && !isExcluded(path);
     const [is = null, was = null, wasAgain = null] = hasFields
@@ -156,6 +178,8 @@ function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
     if (isExcluded(path)) excluded.push(path);
     // Whatever a file contains, it must exist if both plain runs have it.
     else if (expected !== null && again !== null && actual === null) different.push(difference);
+    else if (expected !== null && isShorter && isPerExecution && hasSameLines(parts.map(textOf), textOf(expected)))
+      same.push([path, expected]);
     else if (expected !== null && is !== null && was !== null && wasAgain !== null) {
       const rules = { path, times, lengthMs, isExcluded: (selector: string) => isExcluded(path, selector) };
       const fields = compareFields([is, was, wasAgain], rules);
@@ -189,6 +213,12 @@ function compareFiles(versions: Versions, { isExcluded, textOf }: Reader) {
     else same.push([path, expected]);
   }
   return { same, different, notComparable, excluded, withoutTimes, timeFields, early };
+}
+
+/** True if the parts have the lines of the whole in their order, although each can repeat a header or some work. */
+function hasSameLines(parts: readonly (string | null)[], whole: string | null): boolean {
+  const distinct = (text: string): string => [...new Set(text.split('\n'))].filter(Boolean).join('\n');
+  return whole !== null && distinct(parts.join('\n')) === whole.trimEnd();
 }
 
 /** A file says more than a part of the log, so its difference is shown first. */

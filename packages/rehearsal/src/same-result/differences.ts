@@ -57,10 +57,11 @@ export function firstDifferenceText({ task, end, firstDifference }: Compared): s
 }
 
 /** Returns the values of `--exclude` that leave out a difference. */
-export const exclusionsOf = ({ path, changed = [] }: Difference): string[] =>
-  changed.length === 0 || changed.length > MAX_FIELDS || isPrinted({ path })
-    ? [exclusionOf(path)]
-    : changed.map((field) => exclusionOf(path, field));
+export function exclusionsOf({ path, changed = [], varying }: Difference): string[] {
+  return changed.length === 0 || changed.length > MAX_FIELDS || isPrinted({ path })
+    ? [exclusionOf({ path, varying })]
+    : changed.map((field) => exclusionOf({ path, varying }, field));
+}
 
 const isLog = (one: Difference): boolean => isPrinted(one) || LOG_FILE.test(one.path);
 

@@ -5,6 +5,7 @@ import ignore, { type Ignore } from 'ignore';
 import { type Flags, firstGiven, optionOf } from '../flags.ts';
 import type { TaskSettings } from '../tasks/settings.ts';
 import type { SameResultFacts } from './facts.ts';
+import { withoutNumbers } from './fields.ts';
 
 export interface SameResultSettings {
   /** Checks whether `--exclude` matches a path in an output folder, or one field of that file. */
@@ -69,9 +70,14 @@ export function readExclusions(given: readonly string[] = []): SameResultSetting
       : fieldRules.some(({ files, name }) => name === field && files.ignores(path));
 }
 
-/** Returns the value of `--exclude` for a file, or for one of its fields. */
-export const exclusionOf = (path: string, field?: string): string =>
-  path.replace(/[\\*[\]]|^[#!]/g, '\\$&') + (field === undefined ? '' : `#${field}`);
+/** Returns the value of `--exclude` for a file, or for one of its fields. @param file.varying the names that are new in each run */
+export function exclusionOf(file: { path: string; varying?: readonly string[] | undefined }, field?: string): string {
+  const names = file.path.split('/').map((name) => {
+    const escaped = name.replace(/[\\*[\]]/g, '\\$&');
+    return file.varying?.includes(name) ? withoutNumbers(escaped).replaceAll('#', '*') : escaped;
+  });
+  return names.join('/').replace(/^[#!]/, '\\$&') + (field === undefined ? '' : `#${field}`);
+}
 
 /** A spare node lets the tasks continue at once. More nodes would only slow this machine down. */
 export const nodesFor = ({ count, perNode }: TaskSettings, most: number): number =>

@@ -58,6 +58,8 @@ export const keyOf = ({ kind, path, value }: Sighting): string => `${kind} ${pat
 /** Returns the last version of a line that a program redraws, such as a progress bar. */
 export const lastVersionOf = (line: string): string => line.trimEnd().split('\r').at(-1) ?? '';
 
+export const numbersIn = (line: string): number[] => (lastVersionOf(line).match(NUMBER) ?? []).map(Number.parseFloat);
+
 /** Returns a line without its numbers. */
 export const shapeOf = (line: string): string => lastVersionOf(line).replace(NUMBER, '#').replace(/\s+/g, '');
 

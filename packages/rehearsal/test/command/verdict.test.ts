@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { rehearsedFlags } from '../../src/command/flags.ts';
 import { verdictOf } from '../../src/command/verdict.ts';
 import { compareResults } from '../../src/same-result/compare.ts';
@@ -39,7 +39,7 @@ function judge(
   } = {},
 ) {
   const reader = {
-    isExcluded: (path: string) => path.startsWith('synkti-'),
+    isExcluded: (path: string) => path.startsWith('synkti-') || readExclusions(exclude)(path),
     textOf: ({ sha256 }: { sha256: string }) => (sha256.includes('\0') ? null : sha256),
   };
   const compared = compareResults(
@@ -241,4 +241,49 @@ it('names the flags that it cannot honor, and refuses what needs a cluster', () 
     expect(() => rehearsedFlags(given)).toThrow(/local\ssample/);
   for (const given of [{ continue: 'a' }, { suspend: true }])
     expect(() => rehearsedFlags(given)).toThrow(`--${Object.keys(given)}`);
+});
+
+describe('with a dated folder for each execution', () => {
+  const dated = (...folders: [string, Texts][]): Texts =>
+    Object.fromEntries(
+      folders.flatMap(([time, files]) =>
+        Object.entries(files).map(([name, text]) => [`out/01-10/${time}/${name}`, text]),
+      ),
+    );
+  const FILES = { 'epoch1.pt': '\0a', 'epoch2.pt': '\0b', 'last.pt': '\0b', 'loss.csv': 'step,loss\n1,5\n2,4\n' };
+  const FIRST = { 'epoch1.pt': '\0a', 'last.pt': '\0a', 'loss.csv': 'step,loss\n1,5\n', 'a.log': 'x' };
+  const LAST = { 'epoch2.pt': '\0b', 'last.pt': '\0b', 'loss.csv': 'step,loss\n2,4\n', 'a.log': 'y' };
+  const resumed = (last: Texts, both: Texts = {}) =>
+    judge(
+      dated(['9-00', { ...FILES, 'a.log': 'z', ...both }]),
+      dated(['10-00', { ...LAST, ...last }], ['9-58', { ...FIRST, ...both }]),
+      {
+        again: dated(['9-30', { ...FILES, ...both }]),
+      },
+    );
+
+  it('passes a correct resume, and fails a wrong one', () => {
+    expect(resumed({})).toMatch(/^passed/);
+    expect(resumed({ 'last.pt': '\0c' })).toMatch(/^failed.*9-00\/last.pt differs/);
+    expect(resumed({ 'loss.csv': 'step,loss\n2,7\n' })).toMatch(/^unproven/);
+  });
+
+  it('asks about a file that only the first execution got right', () => {
+    expect(resumed({ best: '\0worse' }, { best: '\0best' })).toMatch(/^unproven.*"out\/01-10\/\*-\*\/best"/);
+  });
+
+  it('pairs none of several dated files', () => {
+    const run = (a: string, b: string, text: string) => ({ ...MODEL, [`at-${a}`]: text, [`at-${b}`]: '\0b' });
+    expect(judge(run('1', '2', '\0a'), run('5', '6', '\0x'), { again: run('3', '4', '\0a') })).toMatch(/^unproven/);
+  });
+});
+
+it.each([
+  [['epoch 1/3', 'epoch 2/3', 'epoch 3/3'], /^unproven: all result files are excluded/],
+  [['epoch 0', 'epoch 1', 'epoch 2', 'Trained for 3 epochs'], /^unproven: all result files are excluded/],
+  [['epoch 1 total 0', 'epoch 2 total 1', 'epoch 3 total 7'], /^passed/],
+])('with all files excluded, judges the lines %j', (lines, verdict) => {
+  const texts = { ...MODEL, [LAST_LINE]: `${lines.at(-1)}\n` };
+  const plain = [{ ranMs: 9, sightings: lines.map((value, atMs) => ({ kind: 'line', atMs, path: '', value })) }];
+  expect(judge(texts, texts, { exclude: ['model'], traces: { plain } })).toMatch(verdict);
 });

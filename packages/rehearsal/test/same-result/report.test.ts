@@ -109,10 +109,10 @@ describe('the comparison of results', () => {
   });
 
   it('leaves out files whose contents or names also change without a fault, and says so in the verdict', () => {
-    const files = (time: string) => ({ a: '1', log: time, [`events.${time}`]: 'x' });
+    const files = (time: string) => ({ a: '1', log: time, [`events.${time}`]: time });
     const result = judgeFiles(files('100'), files('3'), files('200'));
     expect(result).toMatchObject({ state: 'pass', caveat: '2 outputs of one.1 could not be compared' });
-    expect(result.text).toMatch(/Not comparable, .*: events.100, events.200, events.3, log .*\. Of these, check log:/);
+    expect(result.text).toMatch(/Not comparable, .*: events.100 .*, log .*\. Of these, check events.100, log:/);
     expect(result.text).toContain('If the result of one.1 is among them, it may be wrong. Set the random seeds');
   });
 

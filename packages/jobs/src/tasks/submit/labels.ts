@@ -95,12 +95,13 @@ export function withLabels(tasks: readonly TaskSpec[], folders: readonly PackedF
 }
 
 /**
- * Returns the labels of a task, which are safe to print. A task with copied results has no commit, because it ran with
- * older files.
+ * Returns the labels of a task, which are safe to print. Copied results have the commit of the run that has computed them, which only
+ * the lease knows.
  */
-export function labelsOf(spec: TaskSpec | null): Labels {
-  const { user, commit, dirty } = metadataOf(spec).labels ?? {};
-  const hasCommit = commit !== undefined && /^[\da-f]{40,64}$/.test(commit) && !spec?.continues?.carried;
+export function labelsOf(spec: TaskSpec | null, lease?: TaskView['lease']): Labels {
+  const { user, ...own } = metadataOf(spec).labels ?? {};
+  const { commit, dirty } = spec?.continues?.carried ? (lease?.realRun ?? {}) : own;
+  const hasCommit = commit !== undefined && /^[\da-f]{40,64}$/.test(commit);
   return {
     user: user === undefined ? null : sanitizeUser(user),
     commit: hasCommit ? commit : null,
@@ -124,8 +125,8 @@ export async function readLabels(
   const labels = new Map<string, Labels>();
   const open = new Map<string, TaskView[]>();
   for (const task of tasks) {
-    const { key, spec, openKey } = task;
-    if (spec !== null || openKey === null) labels.set(key, labelsOf(spec));
+    const { key, spec, lease, openKey } = task;
+    if (spec !== null || openKey === null) labels.set(key, labelsOf(spec, lease));
     else if (open.has(openKey)) open.get(openKey)?.push(task);
     else if (open.size < maxRequests) open.set(openKey, [task]);
   }
@@ -133,13 +134,14 @@ export async function readLabels(
     const body = (await store.get(openKey))?.body;
     if (body === undefined) return;
     const parsed = parseArrayKey(openKey) === null ? parseTaskSpec(body) : parseArrayPart(body);
-    const found = labelsOf(!parsed.ok ? null : 'task' in parsed.value ? parsed.value.task : parsed.value);
-    for (const { key } of members) labels.set(key, found);
+    const spec = !parsed.ok ? null : 'task' in parsed.value ? parsed.value.task : parsed.value;
+    for (const { key, lease } of members) labels.set(key, labelsOf(spec, lease));
   });
   // A node can have archived a task since the listing. Its record then has the labels.
   const archived = [...open.values()].flat().flatMap(({ key }) => (labels.has(key) ? [] : key));
   if (archived.length > 0) {
-    for (const { key, spec } of (await reader.read(archived)).tasks) if (spec !== null) labels.set(key, labelsOf(spec));
+    for (const { key, spec, lease } of (await reader.read(archived)).tasks)
+      if (spec !== null) labels.set(key, labelsOf(spec, lease));
   }
   return labels;
 }
