@@ -148,6 +148,14 @@ it.skipIf(process.platform !== 'linux')(
   },
 );
 
+it.skipIf(process.platform !== 'linux')('does not take an emptied table for a log', async () => {
+  const named = await interrupted('file = open("log_returns.csv", "w")\nfor step in steps(): print(step, file=file)');
+  expect([named.code, named.said]).toEqual([1, expect.stringContaining('emptied "log_returns.csv"')]);
+  lab.write({ 'a.py': `${START}for step in steps(): print(step)` });
+  const redirected = await run('other', 'sh', '-c', 'python a.py > r.csv 2>&1');
+  expect([redirected.code, redirected.said]).toEqual([1, expect.stringMatching(/r\.csv.*>>/)]);
+});
+
 it.skipIf(process.platform !== 'linux').for([
   ['writes an empty file again', 'False', 0, 'Results:'],
   ['names a half-written file in a subdirectory', 'True', 1, 'never wrote them again: "out/0/rows"'],

@@ -466,9 +466,6 @@ export class Execution {
     await this.#stopCheckpointWatch();
     if (this.#options.spec.checkpoint?.isUnsaved) await this.#reportCheckpointUse();
     const refusal = this.#saveRequests?.readProblem()?.slice(0, MAX_PROBLEM_TEXT) ?? null;
-    // The program's own traceback has the refusal.
-    if (this.#problem === null && refusal !== null && exit.exitCode !== 0)
-      return { ...exit, cause: 'unsafe load', isPermanent: true };
     const problem = this.#problem ?? refusal;
     if (problem !== null) return { ...failed(problem), ...(problem === refusal && { cause: 'unsafe load' }) };
     if (wasStopped || this.#checkpoints === null) return exit;

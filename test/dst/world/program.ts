@@ -49,6 +49,8 @@ export interface Reaction {
 }
 
 export interface ProgramRun {
+  /** The steps at its latest save, and in which run of its task that was. */
+  saved?: { readonly steps: number; readonly run: number };
   readonly nodeId: string;
   readonly fromMs: number;
   toMs: number | null;
@@ -70,6 +72,7 @@ export interface Program {
   keepByMs?: MonoMs;
   /** Its entry in the runs of its task, once it has begun. */
   run?: ProgramRun;
+  isToldOfLoss?: true;
   /** Saves and prunes run one after another. */
   readonly queue: ((done: () => void) => void)[];
 }

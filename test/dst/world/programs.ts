@@ -63,6 +63,13 @@ export class Programs {
     else if (program.behavior.fragile === true) program.clock.after(1_000, () => this.#ended(program, 1, null, null));
   }
 
+  /** The worker says that this program starts from an earlier save than the last. */
+  onEarlierSave(task: string, fencingToken: number, text: string): void {
+    if (fencingToken === 1) throw new Violation('No harm', `${task} runs for the first time, but: ${text}`);
+    const program = this.#program(task, fencingToken);
+    if (program !== null) program.isToldOfLoss = true;
+  }
+
   drop(task: string, fencingToken: number): void {
     if (this.#program(task, fencingToken) !== null) this.#programs.delete(task);
   }
@@ -212,7 +219,9 @@ export class Programs {
     const task = taskKey(spec);
     program.startedMs = clock.nowMs;
     program.run = { nodeId: this.#host.id, fromMs: queue.nowMs, toMs: null };
+    const { saved } = tasks.all.get(spec.id)?.runs.at(-1) ?? {};
     tasks.all.get(spec.id)?.runs.push(program.run);
+    const lostSteps = saved?.run === spec.run && spec.suspend !== true ? saved.steps - program.firstStep : 0;
     const time = tasks.countBeginning(task);
     this.#host.deliver({ type: 'task-started', task, fencingToken });
     if (behavior.deadly) {
@@ -223,6 +232,8 @@ export class Programs {
     if (time <= behavior.exit) clock.after(Math.min(1_000, leftMs / 2), () => this.#ended(program, 7, null, null));
     clock.after(leftMs, () => {
       if (program.savingSteps !== null || program.endedSteps !== null) return;
+      if (lostSteps > 0 && program.isToldOfLoss !== true && this.#program(task, fencingToken) === program)
+        throw new Violation('Safety', `${task} has started ${lostSteps} steps before its last save, without a note`);
       this.#host.world.checks.leases.onFinished(task, fencingToken);
       this.#ended(program, 0, null, null);
     });
@@ -269,6 +280,7 @@ export class Programs {
   #mark(program: Program): void {
     if (program.endedSteps !== null || program.startedMs === null) return;
     program.markedSteps = this.#steps(program);
+    if (program.run) program.run.saved = { steps: program.markedSteps, run: program.spec.run };
     const progress = Math.min(1, (program.markedSteps * STEP_MS) / program.behavior.workMs);
     this.#host.deliver({
       type: 'task-marked',

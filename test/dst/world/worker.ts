@@ -15,7 +15,6 @@ import { fail } from '@synkti/emulator/test/internals';
 import { failure } from '@synkti/testing/model-s3';
 import * as current from '../../formats/core.ts';
 import type { Release } from '../../formats/release.ts';
-import { Violation } from '../checks/violation.ts';
 import { checkIdleNote } from './activity.ts';
 import type { Bridge } from './bridge.ts';
 import { Inputs } from './inputs.ts';
@@ -161,7 +160,8 @@ export class Worker {
         return;
       case 'add-note':
         if (effect.text.includes('its deadline')) this.#world.checks.onDemand.lateNotes.push(effect.text);
-        else if (effect.text.startsWith('This execution starts from')) checkEarlierSaveNote(effect);
+        else if (effect.text.startsWith('This execution starts from'))
+          programs.onEarlierSave(effect.task, effect.fencingToken, effect.text);
         else if (effect.text !== AFTER_OUTAGE_NOTE) checkIdleNote(this.state.tasks.get(effect.task)?.spec, effect.text);
         return;
       case 'drop-task':
@@ -244,17 +244,4 @@ export class Worker {
     const event = { type: 'asked', connection, from: machine.id, note: request } as const;
     peer?.after(5 + randomInt(rng, 60), () => worker.deliver(event));
   }
-}
-
-/** Only an execution that follows another one can start from an earlier save. */
-function checkEarlierSaveNote({
-  task,
-  fencingToken,
-  text,
-}: {
-  task: string;
-  fencingToken: number;
-  text: string;
-}): void {
-  if (fencingToken === 1) throw new Violation('No harm', `${task} runs for the first time, but: ${text}`);
 }

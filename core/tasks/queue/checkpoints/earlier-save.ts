@@ -14,6 +14,7 @@ export function earlierSaveNote(previous: Attempt | undefined, hasCheckpoint: bo
   const why = saveProblem ?? skippedSave;
   if (why !== undefined) return `${start}, because the last save is no checkpoint: ${why}. ${cost}`;
   if (end !== 'lost' || (canSave !== true && checkpoints === undefined)) return null;
-  const saved = hasCheckpoint ? 'the last save that was uploaded' : 'the beginning';
-  return `This execution starts from ${saved}, because any later save was lost with the previous node. ${cost}`;
+  return hasCheckpoint
+    ? `This execution starts from the last save that was uploaded, because any later save was lost with the previous node. ${cost}`
+    : `${start}, because the previous node failed before any save had become a checkpoint. ${cost}`;
 }

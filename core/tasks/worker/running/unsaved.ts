@@ -84,7 +84,7 @@ function findOverdueSave(
     return { atMs, problem: slowSaveText(state, task, saves.upload) };
   }
   if (intervalMs === null || saves.changedSinceMs === null || hasUnsavedState(task)) return null;
-  const problem = `the task changed its files more than ${showSpan(intervalMs)} ago, but has not replaced its marker since`;
+  const problem = `the task changed its files more than ${showSpan(intervalMs)} ago, but has neither saved nor replaced its marker since`;
   return { atMs: after(saves.changedSinceMs, intervalMs), problem };
 }
 

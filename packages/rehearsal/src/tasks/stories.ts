@@ -107,11 +107,12 @@ function storyOf(
   };
 }
 
-const LINE_LENGTH = 120;
+/** This fits the messages with which a node fails a task. */
+const LINE_LENGTH = 500;
 
 export function lastLine(tail: string): string | null {
   const line = tail.trimEnd().split('\n').at(-1)?.trim() ?? '';
-  return line === '' ? null : printable(line.slice(0, LINE_LENGTH));
+  return line === '' ? null : printable(line.length > LINE_LENGTH ? `${line.slice(0, LINE_LENGTH)}...` : line);
 }
 
 function resultOf({ result }: SubmittedTask, tail: string): TaskStory['result'] {

@@ -90,7 +90,7 @@ describe('a missed interval', () => {
     scene.size(6);
     expect(notes(scene)).toEqual([]);
     scene.pass(10_000);
-    expect(notes(scene)).toEqual([expect.stringContaining('has not replaced its marker')]);
+    expect(notes(scene)).toEqual([expect.stringContaining('has neither saved nor replaced its marker')]);
   });
 });
 
