@@ -219,14 +219,25 @@ async function handleBucketContents(
 
 async function handleInstanceTypes(
   parts: HandlerParts,
-  { type }: StackRequest,
+  { type, oldRequirements = '' }: StackRequest,
   requirementsText: string,
   context: LambdaContext,
 ): Promise<StackResponse> {
   if (type === 'Delete') return succeeded('No action is necessary.');
   const requirements = readTypeRequirements(requirementsText);
   if (!requirements.ok) return failed(requirements.error);
-  return runScript(selectTypes(requirements.value, retryOptions(context, parts.clock())), parts);
+  const options = retryOptions(context, parts.clock());
+  const before = readTypeRequirements(oldRequirements);
+  const { acceleratorMemoryMiB, acceleratorMemoryCeilingMiB } = requirements.value;
+  const hasSameNeed = before.ok && before.value.acceleratorMemoryMiB === acceleratorMemoryMiB;
+  // An update changes the spec only after this resource.
+  const cluster =
+    hasSameNeed && acceleratorMemoryCeilingMiB !== null
+      ? await runScript(readClusterWithRetries(ownCluster(parts), options), parts)
+      : null;
+  const pools = cluster?.ok ? (cluster.value.spec?.launch.pools ?? []) : [];
+  const running = pools.map(({ instanceType }) => instanceType);
+  return runScript(selectTypes(requirements.value, options, running), parts);
 }
 
 /** Returns the retry limits for a deployment, whose permissions may have been created only seconds ago. */

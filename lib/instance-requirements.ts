@@ -65,7 +65,7 @@ export interface InstanceRequirements {
   /**
    * Generations of instance types.
    *
-   * @default - the current generation
+   * @default - the current generation; with NVIDIA GPUs, all that the default AMI supports
    */
   readonly instanceGenerations?: ec2.InstanceGeneration[];
   /**
@@ -120,10 +120,15 @@ const OTHER_MAKERS: Readonly<Record<string, ec2.AcceleratorManufacturer>> = {
   trainium2: ec2.AcceleratorManufacturer.AWS,
 };
 
+/** EC2 calls g5 a previous generation too, so only their names tell the GPUs that the AMI's driver no longer supports. */
+const UNSUPPORTED_GPUS = ['g2*', 'g3*', 'p2*', 'p3*'];
+
 /** The format that core/sizes/allowed-types.ts reads. A test compares the two. */
 export function requirementsJson(requirements: InstanceRequirements, architecture: ec2.InstanceArchitecture) {
   const { acceleratorCountMin: least, acceleratorCountMax: most } = requirements;
   const makers = makersOf(requirements);
+  const { instanceGenerations, excludedInstanceTypes } = requirements;
+  const hasAllGenerations = instanceGenerations === undefined && requireGpu(requirements);
   return {
     architecture: architecture === ec2.InstanceArchitecture.ARM_64 ? 'arm64' : 'x86_64',
     vCpus: { min: requirements.vCpuMin, max: requirements.vCpuMax },
@@ -134,9 +139,11 @@ export function requirementsJson(requirements: InstanceRequirements, architectur
     acceleratorManufacturers: makers,
     acceleratorNames: requirements.acceleratorNames,
     cpuManufacturers: requirements.cpuManufacturers,
-    generations: requirements.instanceGenerations ?? [ec2.InstanceGeneration.CURRENT],
+    generations: instanceGenerations ?? (hasAllGenerations ? [] : [ec2.InstanceGeneration.CURRENT]),
     burstable: requirements.burstablePerformance ?? ec2.BurstablePerformance.EXCLUDED,
-    excluded: requirements.excludedInstanceTypes,
+    excluded: hasAllGenerations
+      ? [...new Set([...(excludedInstanceTypes ?? []), ...UNSUPPORTED_GPUS])]
+      : excludedInstanceTypes,
     most: requirements.maxTypes ?? DEFAULT_MAX_TYPES,
   };
 }

@@ -115,6 +115,7 @@ function factsOf(info: InstanceTypeInfo, zones: ReadonlyMap<string, readonly str
       vCpus,
       memoryMiB,
       accelerators: sumOf(devices, ({ Count }) => Count ?? 0),
+      gpuMemoryMiB: info.GpuInfo?.TotalGpuMemoryInMiB,
       spot: (info.SupportedUsageClasses ?? []).includes('spot'),
       zones: zones.get(InstanceType) ?? [],
     },

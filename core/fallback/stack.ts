@@ -7,7 +7,7 @@ import { type CloudError, isNotOffered, isPendingVerification } from '../cloud/c
 import { type RetryOptions, withRetries } from '../cloud/retry.ts';
 import { call, type Script } from '../cloud/script.ts';
 import type { FillResult } from '../launches/fill.ts';
-import { chooseTypes, type TypeRequirements } from '../sizes/allowed-types.ts';
+import { availableTypes, type CandidateType, chooseTypes, type TypeRequirements } from '../sizes/allowed-types.ts';
 import { ACCOUNT_LOCKS, findLock, readableMessage } from '../slots/account-locks.ts';
 import { CLUSTER_NAME } from '../spec/spec.ts';
 import { CHECKPOINTS, ENDED, OUTPUTS } from '../tasks/queue/keys.ts';
@@ -45,6 +45,8 @@ export interface StackRequest {
   readonly contents: BucketContents | null;
   /** Set if the resource selects instance types. It is the JSON text of the requirements, not yet validated. */
   readonly requirements: string | null;
+  /** The same before an update. */
+  readonly oldRequirements?: string;
 }
 
 /** The result of a proof stage that leaves the decision to the next stage. */
@@ -87,7 +89,9 @@ export function readStackRequest(event: unknown): StackRequest | null {
   const properties = isObject(ResourceProperties) ? ResourceProperties : {};
   const { ClusterUid, Bucket, Empty, KeepsResults, Requirements, Previous, IsLast, Shortage, Nodes } = properties;
   const shortage = isText(Shortage) ? Shortage : NO_SHORTAGE;
-  const before = isObject(event.OldResourceProperties) ? event.OldResourceProperties.Release : undefined;
+  const { Release: before, Requirements: oldRequirements } = isObject(event.OldResourceProperties)
+    ? event.OldResourceProperties
+    : {};
   return {
     type: RequestType,
     isKnown: RESOURCE_TYPE.test(String(event.ResourceType)),
@@ -103,6 +107,7 @@ export function readStackRequest(event: unknown): StackRequest | null {
         ? { bucket: Bucket, empty: Empty === 'true', keepsResults: KeepsResults === 'true' }
         : null,
     requirements: isText(Requirements) ? Requirements : null,
+    ...(isText(oldRequirements) && { oldRequirements }),
     ...(properties.Programs === undefined ? {} : { programs: properties.Programs }),
     proof: isText(Previous)
       ? {
@@ -282,22 +287,33 @@ export function emptyBucketResponse({ deleted, error }: EmptyBucketResult): Stac
  * Asks EC2 for the instance types that meet the requirements, and selects among them. The response has the selection
  * twice: `InstanceTypes` is a JSON list for the spec, and `Names` is a comma-separated list for the nodes' permissions.
  */
-export function* selectTypes(requirements: TypeRequirements, options: RetryOptions): Script<StackResponse> {
+export function* selectTypes(
+  requirements: TypeRequirements,
+  options: RetryOptions,
+  running: readonly string[] = [],
+): Script<StackResponse> {
   const matching = yield* withRetries(() => call({ op: 'findInstanceTypes', requirements }), options);
   if (!matching.ok) {
     const { code, message } = matching.error;
     return failed(`Cannot find matching instance types: ${code}: ${message}`);
   }
   const matchCount = matching.value.length;
-  const types = chooseTypes(requirements, matching.value);
-  if (types.length === 0) return failed(explainEmptySelection(requirements, matchCount));
+  const types = chooseTypes(requirements, matching.value, running);
+  if (types.length === 0) return failed(explainEmptySelection(requirements, matching.value));
   return {
     ...succeeded(`Selected ${types.length} of ${countText(matchCount, 'matching type')}: ${types.join(', ')}.`),
     data: { InstanceTypes: JSON.stringify(types), Names: types.join(',') },
   };
 }
 
-function explainEmptySelection({ acceleratorMemoryMiB }: TypeRequirements, matchCount: number): string {
+function explainEmptySelection(requirements: TypeRequirements, candidates: readonly CandidateType[]): string {
+  const { acceleratorMemoryMiB } = requirements;
+  const [smallest] = availableTypes(requirements, candidates);
+  if (smallest !== undefined) {
+    const { instanceType, gpuMemoryMiB = 0 } = smallest;
+    return `The workload needs ${Math.ceil(acceleratorMemoryMiB / 1024)} GiB of GPU memory, but the smallest suitable type in the cluster's zones is ${instanceType}, with ${Math.floor(gpuMemoryMiB / 1024)} GiB. Use another Region. Or check that type's price, and accept it with capacity: { instanceTypes: [new ec2.InstanceType('${instanceType}')] }.`;
+  }
+  const matchCount = candidates.length;
   if (matchCount > 0) {
     return `${countText(matchCount, 'instance type meets', 'instance types meet')} capacity.requirements, but none is available as spot capacity in the cluster's zones. Relax the requirements, or select other subnets.`;
   }

@@ -41,6 +41,8 @@ const REQUIREMENTS = {
   accelerators: rangeReader(0),
   /** The minimum total memory of a type's accelerators, or 0 for no minimum. */
   acceleratorMemoryMiB: (field) => field.integer(0, 100_000_000, 0),
+  /** The most that an automatic selection may have of it. Null: there is no ceiling. */
+  acceleratorMemoryCeilingMiB: orNull((field) => field.integer(1, 100_000_000)),
   /** Whether all selected types must have the same number of accelerators. */
   sameAccelerators: (field) => field.boolean(false),
   acceleratorTypes: namesReader(10),
@@ -69,21 +71,33 @@ export interface CandidateType {
   readonly vCpus: number;
   readonly memoryMiB: number;
   readonly accelerators: number;
+  /** The memory of all its GPUs. It is absent without GPUs. */
+  readonly gpuMemoryMiB?: number | undefined;
   /** Whether the type is available as spot capacity. */
   readonly spot: boolean;
   /** Which of the cluster's zones offer the type. */
   readonly zones: readonly string[];
 }
 
+/** Returns the candidates that are available as spot capacity in the cluster's zones, the smallest first. */
+export const availableTypes = ({ zones }: TypeRequirements, candidates: readonly CandidateType[]): CandidateType[] =>
+  candidates.filter((one) => one.spot && one.zones.some((zone) => zones.includes(zone))).sort(smallestFirst);
+
 /**
- * Selects the smallest candidates that are available as spot capacity in the cluster's zones, because small types cost
- * the least. The result is sorted by name.
+ * Selects the smallest available candidates, because small types cost the least. The result is sorted by name.
+ * @param running the types that the cluster has for the same need. If one exceeds the ceiling, they stay, because the account may
+ *   have a quota only for those.
  */
-export function chooseTypes(requirements: TypeRequirements, candidates: readonly CandidateType[]): readonly string[] {
-  const { most: maxCount, zones, sameAccelerators } = requirements;
-  const available = candidates
-    .filter((candidate) => candidate.spot && candidate.zones.some((zone) => zones.includes(zone)))
-    .toSorted(smallestFirst);
+export function chooseTypes(
+  requirements: TypeRequirements,
+  candidates: readonly CandidateType[],
+  running: readonly string[] = [],
+): readonly string[] {
+  const { most: maxCount, sameAccelerators, acceleratorMemoryCeilingMiB: ceilingMiB } = requirements;
+  const fits = ({ gpuMemoryMiB = 0 }: CandidateType): boolean => ceilingMiB === null || gpuMemoryMiB <= ceilingMiB;
+  const all = availableTypes(requirements, candidates);
+  const own = all.filter(({ instanceType }) => running.includes(instanceType));
+  const available = own.every(fits) ? all.filter(fits) : own;
   const eligible = sameAccelerators ? withSameAccelerators(available, Math.min(maxCount, ENOUGH_TYPES)) : available;
   return eligible
     .slice(0, maxCount)

@@ -31,7 +31,7 @@ const REQUIREMENTS = {
   most: 5,
 };
 
-async function ask(type: string, wanted: object, physicalId?: string) {
+async function ask(type: string, wanted: object, physicalId?: string, before = wanted) {
   let answer = '';
   await createLifecycleHandler(world.parts, async (_url, body) => {
     answer = body;
@@ -44,6 +44,7 @@ async function ask(type: string, wanted: object, physicalId?: string) {
       LogicalResourceId: 'InstanceTypes',
       ResourceType: 'Custom::SynktiInstanceTypes',
       ResourceProperties: { Requirements: JSON.stringify(wanted) },
+      ...(type === 'Update' && { OldResourceProperties: { Requirements: JSON.stringify(before) } }),
       ...(physicalId === undefined ? {} : { PhysicalResourceId: physicalId }),
     },
     CONTEXT,
@@ -54,7 +55,7 @@ async function ask(type: string, wanted: object, physicalId?: string) {
 test('selects the same smallest types each time, and launches nothing', async () => {
   const answer = await ask('Create', REQUIREMENTS);
   expect(answer).toMatchObject({ Status: 'SUCCESS', PhysicalResourceId: 'instance types of web' });
-  const types = ['m5.large', 'm5a.large', 'm5ad.large', 'm5d.large', 'm5n.large'];
+  const types = ['m5ad.large', 'm5d.large', 'm5n.large', 'm6id.large', 'm6in.large'];
   expect(JSON.parse(answer.Data.InstanceTypes)).toEqual(types);
   expect(await ask('Update', REQUIREMENTS, 'instance types of web')).toEqual(answer);
   expect(world.live()).toEqual([]);
@@ -76,6 +77,20 @@ test('fails when no type meets the requirements or they are invalid', async () =
   expect(elsewhere.Reason).toMatch(/none is available as spot capacity in the cluster's zones/);
   const wrong = await ask('Create', { ...REQUIREMENTS, most: 0 });
   expect(wrong).toMatchObject({ Status: 'FAILED', Reason: expect.stringMatching(/most must be a whole number/) });
+});
+
+test('refuses GPUs above the ceiling, unless the cluster runs them for the same need', async () => {
+  const earlier = { ...REQUIREMENTS, vCpus: { min: 90 }, accelerators: { min: 1 }, acceleratorMemoryMiB: 19_456 };
+  const limited = { ...earlier, acceleratorMemoryCeilingMiB: 98_304 };
+  const update = (before: object) => ask('Update', limited, 'instance types of web', before);
+  const refusal = /needs 19 GiB .* is p4d.24xlarge, with 320 GiB.*InstanceType\('p4d.24xlarge'\)/;
+  expect((await update(earlier)).Reason).toMatch(refusal);
+  const { launch } = world.spec;
+  await world.publish({
+    launch: { ...launch, pools: launch.pools.slice(0, 1).map((pool) => ({ ...pool, instanceType: 'p4d.24xlarge' })) },
+  });
+  expect((await update(earlier)).Data.Names).toBe('p4d.24xlarge');
+  expect((await update({ ...earlier, acceleratorMemoryMiB: 166_912 })).Reason).toMatch(refusal);
 });
 
 test('succeeds when the resource is deleted, with any requirements', async () => {

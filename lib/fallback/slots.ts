@@ -117,6 +117,11 @@ function allBut(cluster: OwnCluster, fallback: Fallback, later: readonly IConstr
   return rest;
 }
 
+/** Where a Region has no small GPUs, the next type has eight large ones, and costs twenty times as much. */
+const MAX_OVERSIZE = 4;
+/** The smallest GPUs that a model gets have about this much, so a smaller need counts as this one. */
+const USUAL_GPU_MIB = 24 * 1_024;
+
 export interface ChosenTypes {
   /** Token for the list in JSON. */
   readonly json: number;
@@ -133,10 +138,13 @@ export function chosenTypes(
   // Many models start only with some numbers of GPUs. With `acceleratorCountMax`, the user has chosen the numbers.
   const sameAccelerators =
     splitsOverGpus(scope._props.workload._container) && requirements.acceleratorCountMax === undefined;
+  const neededMiB = requirements.acceleratorMemoryMin?.toMebibytes() ?? 0;
+  const isAutomatic = scope._props.capacity?.requirements === undefined;
   const request = {
     ...requirementsJson(requirements, architecture),
     zones: subnets.map(({ availabilityZone }) => availabilityZone),
     ...(sameAccelerators ? { sameAccelerators } : {}),
+    ...(isAutomatic && { acceleratorMemoryCeilingMiB: MAX_OVERSIZE * Math.max(neededMiB, USUAL_GPU_MIB) }),
   };
   const resource = new CustomResource(scope, 'InstanceTypes', {
     resourceType: 'Custom::SynktiInstanceTypes',

@@ -39,6 +39,7 @@ describe('requirements for the lifecycle function', () => {
   it('have defaults', () => {
     expect(requestOf(SMALL)).toEqual({
       architecture: 'x86_64',
+      acceleratorMemoryCeilingMiB: null,
       vCpus: { min: 2, max: 4 },
       memoryMiB: { min: 4096, max: null },
       accelerators: { min: 0, max: 0 },

@@ -44,6 +44,7 @@ describe('requirements in the template', () => {
       accelerators: { min: 0, max: 0 },
       burstable: 'excluded',
       generations: [],
+      acceleratorMemoryCeilingMiB: null,
       excluded: [],
     });
   });
@@ -145,4 +146,20 @@ it.each([
   const same = all.filter(({ accelerators }) => accelerators === expected).map(({ instanceType }) => instanceType);
   expect(chooseTypes(requirements({ most: 12, sameAccelerators: true }), all)).toEqual(same);
   expect(chooseTypes(requirements({ most: 12 }), all)).toHaveLength(counts.length);
+});
+
+describe('the ceiling for GPU memory', () => {
+  const gpus = (name: string, count: number, gib: number) =>
+    facts(name, 4, { accelerators: count, gpuMemoryMiB: gib * 1024 });
+  const all = [gpus('g5.xlarge', 1, 22), gpus('g7e.2xlarge', 1, 96), gpus('p4d.24xlarge', 8, 320)];
+  const limited = requirements({ acceleratorMemoryCeilingMiB: 96 * 1024 });
+
+  it('leaves out larger types, even if no other remains', () => {
+    expect(chooseTypes(limited, all, ['g5.xlarge'])).toEqual(['g5.xlarge', 'g7e.2xlarge']);
+    expect(chooseTypes(limited, all.slice(2))).toEqual([]);
+  });
+
+  it('lets a cluster keep the larger types that it runs', () => {
+    expect(chooseTypes(limited, all, ['p4d.24xlarge'])).toEqual(['p4d.24xlarge']);
+  });
 });

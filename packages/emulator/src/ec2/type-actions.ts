@@ -10,7 +10,7 @@ import { AwsError, missingParameter } from '../wire/error.ts';
 import type { QueryAction } from '../wire/query-service.ts';
 import type { Ec2Host } from './host.ts';
 import { FREE_TYPES, regionLacks } from './model/account.ts';
-import { CATALOGUE, fits, type TypeInfo } from './model/catalogue.ts';
+import { CATALOGUE, fits, MEMORY_MIB, type TypeInfo } from './model/catalogue.ts';
 import { named, page } from './model/describe.ts';
 import type { Pool } from './model/types.ts';
 
@@ -114,7 +114,10 @@ function typeOutput({ accelerator, ...info }: TypeInfo): Output<InstanceTypeInfo
     VCpuInfo: { DefaultVCpus: info.vCpus },
     MemoryInfo: { SizeInMiB: info.memoryMiB },
     BurstablePerformanceSupported: info.burstable,
-    GpuInfo: accelerator?.kind === 'gpu' ? { Gpus: [device ?? {}] } : null,
+    GpuInfo:
+      accelerator?.kind === 'gpu'
+        ? { Gpus: [device ?? {}], TotalGpuMemoryInMiB: accelerator.count * (MEMORY_MIB[accelerator.name] ?? 0) }
+        : null,
     InferenceAcceleratorInfo: accelerator?.kind === 'inference' ? { Accelerators: [device ?? {}] } : null,
   };
 }

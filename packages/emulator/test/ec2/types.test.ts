@@ -54,7 +54,13 @@ describe('instance types from requirements', () => {
     expect(found).not.toContain('m7g.large');
     expect(found).not.toContain('c7i.large');
     expect(found.some((name) => name.startsWith('t3'))).toBe(false);
-    expect(await fitting({ ...small, InstanceGenerations: ['previous'] })).toEqual(['m4.large']);
+    expect(await fitting({ ...small, InstanceGenerations: ['previous'] })).toEqual([
+      'm4.large',
+      'm5.large',
+      'm5a.large',
+      'm6a.large',
+      'm6i.large',
+    ]);
     expect(await fitting({ ...small, BurstablePerformance: 'required' })).toEqual(['t3.large', 't3a.large']);
     expect(await fitting({ ...small, CpuManufacturers: ['amd'] })).toEqual([
       'm5a.large',

@@ -63,7 +63,8 @@ const FAMILIES: readonly (readonly [gib: number, cpu: Cpu, names: string])[] = [
   [1.875, 'intel', 'c4'],
 ];
 
-const PREVIOUS: ReadonlySet<string> = new Set(['m4', 'c4']);
+/** As EC2 has answered in January 2027, according to the recordings of moto 5.2.8. */
+const PREVIOUS = /^([cm]4|[cmr](5a?|6[ai]|[67]gd?)|c6gn|g5|p3)\./;
 
 /** Types with accelerators: vCPUs, GiB, processor, accelerator, and number of accelerators. */
 const ACCELERATED: readonly (readonly [string, number, number, Cpu, Accelerator['manufacturer'], string, number])[] = [
@@ -94,7 +95,7 @@ const ACCELERATED: readonly (readonly [string, number, number, Cpu, Accelerator[
 ];
 
 /** Memory of one accelerator. */
-const MEMORY_MIB: Readonly<Record<string, number>> = {
+export const MEMORY_MIB: Readonly<Record<string, number>> = {
   t4: 16_384,
   t4g: 16_384,
   'radeon-pro-v520': 8_192,
@@ -124,7 +125,7 @@ function* plain(): Generator<[string, TypeInfo]> {
         if (burstable && vCpus > 8) continue;
         const memoryMiB = vCpus * gib * 1_024;
         const common = { instanceType, architecture: architectureOf(cpu), cpu, vCpus, memoryMiB };
-        yield [instanceType, { ...common, current: !PREVIOUS.has(family), burstable, accelerator: null }];
+        yield [instanceType, { ...common, current: !PREVIOUS.test(instanceType), burstable, accelerator: null }];
       }
     }
   }
@@ -135,7 +136,7 @@ function* accelerated(): Generator<[string, TypeInfo]> {
     const kind = manufacturer === 'amazon-web-services' ? 'inference' : 'gpu';
     const common = { instanceType, architecture: architectureOf(cpu), cpu, vCpus, memoryMiB: gib * 1_024 };
     const accelerator: Accelerator = { kind, manufacturer, name, count };
-    yield [instanceType, { ...common, current: !instanceType.startsWith('p3.'), burstable: false, accelerator }];
+    yield [instanceType, { ...common, current: !PREVIOUS.test(instanceType), burstable: false, accelerator }];
   }
 }
 
