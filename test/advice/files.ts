@@ -56,7 +56,7 @@ export const FILES = {
       command: 'synkti run --local --results-from maker main.py',
     },
   ],
-  'send-files-above': [
+  'send-argument-above': [
     {
       files: {
         'sub/main.py': program('import sys\nsys.path.append("..")\nimport own\nresult = own.N'),
@@ -64,15 +64,12 @@ export const FILES = {
       },
       ...IN_SUB,
     },
-  ],
-  'send-argument-above': [
     {
       files: { 'sub/main.py': reading('"../n"'), n: '7' },
       shell: 'cd sub',
       command: 'synkti run --local --dry-run main.py',
     },
   ],
-  'send-missing-above': [{ files: { 'sub/main.py': reading(hidden('../n')), n: '7' }, shell: 'cd sub' }],
   'send-ignored-input': [
     {
       files: { 'main.py': program('import glob\nresult = glob.glob("data/*")'), '.gitignore': 'data/', 'data/n': '7' },
@@ -83,10 +80,9 @@ export const FILES = {
       files: { 'main.py': reading('".env"'), '.gitignore': '.env', '.env': 'SEED=7' },
     },
   ],
-  'send-missing-input': [
-    { files: { 'main.py': byShell(`cat ${hiddenInShell('big/n')}`), '.gitignore': 'big/', 'big/n': '7' } },
-  ],
   'answer-miss': [
+    { files: { 'sub/main.py': reading(hidden('../n')), n: '7' }, shell: 'cd sub' },
+    { files: { 'main.py': byShell(`cat ${hiddenInShell('big/n')}`), '.gitignore': 'big/', 'big/n': '7' } },
     {
       files: {
         'main.py': program(`import glob\nresult = glob.glob(${hidden('data/*')})`),

@@ -35,13 +35,6 @@ const staleLock = (tool: string): Scenario => ({
   plain: '../venv/bin/python main.py',
   pastes: / lock$/,
 });
-const unlisted = (tool: string): Scenario => ({
-  files: { 'main.py': SIX, 'pyproject.toml': pyproject('p', '', '[tool.poetry]\npackage-mode = false\n') },
-  prepare: `${tool} lock -q && ${OLD_SIX.prepare}`,
-  shell: ACTIVATE,
-  pastes: / add /,
-  result: 'deactivate; synkti run --local main.py',
-});
 const NPM: Scenario = {
   files: {
     'package.json': '{"scripts": {"build": "cowsay a"}, "devDependencies": {"cowsay": "1.6.0"}}',
@@ -60,8 +53,7 @@ export const PACKAGES = {
       },
       ...OLD_SIX,
     },
-    unlisted('uv'),
-    unlisted('poetry'),
+    { files: { 'main.py': HIDDEN_SIX }, ...OLD_SIX },
   ],
   'active-for-versions': [
     { files: { 'main.py': SIX, 'requirements.txt': 'six==1.16.0' }, ...OLD_SIX },
@@ -77,7 +69,6 @@ export const PACKAGES = {
     },
   ],
   'active-after-installation': [{ files: { 'main.py': SIX, 'requirements.txt': 'six==0.0.1\ncowsay' }, ...OLD_SIX }],
-  'active-for-module': [{ files: { 'main.py': HIDDEN_SIX }, ...OLD_SIX }],
   'active-for-submodule': [
     {
       files: { 'main.py': program('import markupsafe._compat\nresult = 1'), 'requirements.txt': 'markupsafe' },
@@ -100,16 +91,6 @@ export const PACKAGES = {
   'active-for-program': [
     { prepare: venvWith('cowsay'), shell: ACTIVATE, plain: 'cowsay -t a', command: 'synkti run --local cowsay -t a' },
   ],
-  'without-active': [
-    {
-      files: { 'main.py': SIX, 'requirements.txt': 'six==1.15.0' },
-      prepare: venvWith('idna'),
-      shell: ACTIVATE,
-      plain: 'uv run -q --no-project --isolated --with-requirements requirements.txt main.py',
-      command: 'synkti run --local --active main.py',
-    },
-  ],
-  'add-imports': [{ files: { 'main.py': SIX }, plain: 'uv run -q --no-project --with six main.py' }],
   'add-listed-beside': [
     {
       files: { 'src/main.py': SIX, 'src/requirements.txt': 'six==1.15.0', 'requirements.txt': 'idna' },
@@ -117,12 +98,11 @@ export const PACKAGES = {
       command: 'synkti run --local src/main.py',
     },
   ],
-  'add-module': [
+  'add-imports': [
+    { files: { 'main.py': SIX }, plain: 'uv run -q --no-project --with six main.py' },
     { files: { 'main.py': HIDDEN_SIX }, plain: 'uv run -q --no-project --with six main.py' },
     // With --active, the task would lose idna.
     { files: { 'main.py': SIX, 'requirements.txt': 'idna' }, ...OLD_SIX },
-  ],
-  'add-extra': [
     {
       files: {
         'main.py': SIX,

@@ -145,3 +145,26 @@ it('leaves two of its twelve lines to the launch of a node', async () => {
   expect(code).toBe(0);
   expect(lines.length, err).toBeLessThanOrEqual(10);
 });
+
+it('advises no command that has just failed, until a file changes', async () => {
+  vi.stubEnv('XDG_STATE_HOME', join(lab.directory, 'state'));
+  onTestFinished(() => void vi.unstubAllEnvs());
+  lab.write({ '.gitignore': 'big/', 'big/n': '', 'a.sh': 'set -e; cat $(echo gib | rev)/n; exit 3' });
+  expect((await synkti('run --workdir job --data job/big a.sh')).code).toBe(3);
+  const again = await synkti('run --workdir job a.sh');
+  expect([again.advice, again.said]).toEqual([[], expect.stringContaining('have failed before')]);
+  lab.write({ 'a.sh': 'cat $(echo gib | rev)/n' });
+  await follow(await synkti('run --workdir job a.sh'));
+});
+
+it('refuses a credential in --env of submit, unless the user insists', async () => {
+  const refused = await synkti('submit --env API_TOKEN=open-sesame -- true');
+  expect([refused.code, refused.said]).toEqual([2, expect.stringMatching(/--secret API_TOKEN .*--without secret:/)]);
+  expect(refused.said).not.toContain('sesame');
+  expect((await synkti('submit --env API_TOKEN=open-sesame --without secret:API_TOKEN -- true')).code).toBe(0);
+});
+
+it('shows how the first failed task of a sweep has ended', async () => {
+  lab.write({ 'a.sh': '[ "$N" = 1 ] || { echo "no way for $N" >&2; exit 1; }' });
+  expect((await synkti('run --workdir job --each N=1,2 a.sh')).err).toMatch(/ends with:\n\| no way for 2\n/);
+});

@@ -44,19 +44,6 @@ it('repeats a note that can mean a wrong result after a long log, and for a task
   expect(lastLines(await lab.synkti('run', '--attach', 'b'))).toContain(note);
 });
 
-it.each([
-  ['ls data/made', [], true],
-  [': > data/made/new', [], false],
-  [': > data/made/new', ['--array', '0-1'], false],
-  [': > data/made/new', ['--output', 'data/made'], false],
-  [': > out/made', ['--output', 'out'], true],
-])('warns of a folder that stays empty after %j with %j', async (line, flags, warns) => {
-  lab.write({ '.gitignore': '/data/', 'data/raw/a': '', 'data/made/b': '' });
-  const ran = await run('a', ...flags, '--data', 'job/data/raw', 'sh', '-ec', line);
-  expect(ran.said).toContain('Empty folders data/made/,');
-  expect(lastLines(ran).includes('were empty on the node: data/made/.')).toBe(warns);
-});
-
 it('creates no link behind one that the setup has made', async () => {
   lab.write({ 'src/a': '', 'sub/b': '' });
   sh('ln -s ../src sub/code');

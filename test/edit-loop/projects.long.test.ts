@@ -149,11 +149,11 @@ describe('data', () => {
 });
 
 describe('--project', () => {
-  it('keeps the paths of the results, and is suggested', async () => {
+  it('keeps the paths of the results', async () => {
     lab.write({ 'my scripts/t.sh': 'mkdir -p ../out; echo 1 > ../out/model; echo 2 > here' });
     sh(COMMIT);
     const { said } = await runIn('job/my scripts', 'a', 't.sh');
-    expect(said).toMatch(/ --project job t\.sh .* wrote "\.\.\/out\/model"\. /);
+    expect(said).toMatch(/ wrote "\.\.\/out\/model"\. /);
     expect((await runIn('job/my scripts', 'b', '--project', 'job', 't.sh')).said).not.toContain('Note');
     expect(resultsOf('b')).toEqual({ 'out/model': '1\n', 'my scripts/here': '2\n' });
     await runIn('job/my scripts', 'c', '--project', 'job', '--output', '../out', 't.sh');
@@ -250,10 +250,7 @@ describe('--git', () => {
       '-ec',
       'git diff HEAD; git cat-file --batch-all-objects --batch; cat .git/config; ! grep -r hu.h .git',
     );
-    expect([code, said]).toEqual([
-      0,
-      expect.stringMatching(/committed version of conf,.*omits the contents of \.env, gone, own,/),
-    ]);
+    expect(code, said).toBe(0);
     expect(out).toMatch(/public.*url = https:\/\/example.com\/a.git/s);
     expect(out).not.toContain('hush');
   });

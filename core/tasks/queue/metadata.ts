@@ -27,7 +27,6 @@ export interface TaskMetadata {
   readonly runWarnings?: {
     readonly texts?: readonly string[];
     /** The folders that have files on the user's machine, but start empty on the node. */
-    readonly emptyFolders?: readonly string[];
     /** The user's versions of the packages that have no pin, as `name==version`. */
     readonly versions?: readonly string[];
   };
@@ -59,7 +58,7 @@ const CHECKS: Readonly<Record<keyof TaskMetadata, Readonly<Record<string, (value
   labels: { user: isText, commit: isText, dirty: isFlag },
   runPlace: { root: isText, directory: isText, script: isText },
   runSettings: { root: isText, hasProjectData: isFlag },
-  runWarnings: { texts: isTexts, emptyFolders: isTexts, versions: isTexts },
+  runWarnings: { texts: isTexts, versions: isTexts },
   runStreams: { stdout: isText, stdin: isText },
   pins: { hasInstaller: isFlag, set: isId, previousSets: isIds },
 };

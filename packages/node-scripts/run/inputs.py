@@ -1,4 +1,4 @@
-"""Stops a task when its Python misses a variable or a path that the user's machine has. docs/design/inputs.md has the rules.
+"""Stops a task when its Python misses a variable, a path, or a module that the user's machine has. docs/design/inputs.md has the rules.
 
 It runs at the start of each Python from 3.8 on, so it imports nothing that is not loaded yet until it suspects a miss.
 packages/jobs/src/run/inputs/left-out.ts writes the list of names, and reads the sentences of `stop` from the log.
@@ -32,6 +32,7 @@ SEARCHES = r"^(_frozen_)?importlib|^(glob|pkgutil|linecache|site|zipimport)\.|^p
 # The kind of each name: see left-out.ts.
 variables: dict[str, str] = {}
 paths: dict[str, str] = {}
+modules: set[str] = set()
 children: dict[str, list[str]] = {}
 # A path that has none of these names is not left out.
 top_names: set[str] = set()
@@ -51,11 +52,17 @@ def stop(kind: str, name: str, frame: FrameType) -> None:
     if kind == "variable":
         text = f"{reader} reads the variable {name}, which your shell sets.\n"
         text += f"Add --env {name}, or --secret {name} for a credential. To go without it, add --without {name}."
+    elif kind == "module":
+        text = f"{reader} imports {name}, which your Python has, but the task lacks.\n"
+        text += "Add its package with --with. To go without it, add --without optional-imports."
     else:
         verb = {"list": "lists", "entry": "lists the folder of"}.get(kind, "uses")
         text = f"{reader} {verb} {shown(name)}, which was not sent."
         if written.intersection(ancestors(name)):
             text += " The program also creates something there."
+        last = os.path.realpath((sys.argv or ["."])[-1])
+        if last in written and last not in ancestors(name):
+            text += f"\nThe program has created its last argument, {shown(last)}."
         if name.startswith(ROOT + "/") and not shown(name).startswith("/"):
             text += "\nPass it or its folder to --data if it is an input, or else to --without."
         else:
@@ -382,14 +389,24 @@ class PathTest:
         return str(self.__name__)
 
 
+def on_import(name: str, folders: Any) -> None:
+    for folder in folders or sys.path:
+        for ending in (".py", "/__init__.py"):
+            on_path(f"{folder or '.'}/{name.rpartition('.')[2]}{ending}")
+    # An editable package can have added its finder after ours.
+    later: list[Any] = sys.meta_path[sys.meta_path.index(LastFinder) + 1 :]
+    if name in modules and not any(one.find_spec(name, None) for one in later if hasattr(one, "find_spec")):
+        caller, _ = find_caller()
+        if caller and is_own(caller):
+            report("module", name, caller)
+
+
 class LastFinder:
     """Python asks this finder only for a module that it has found nowhere."""
 
     @staticmethod
     def find_spec(name: str, folders: Any = None, _: Any = None) -> None:
-        for folder in folders or sys.path:
-            for ending in (".py", "/__init__.py"):
-                guarded(lambda *parts: on_path("".join(parts)), folder or ".", "/", name.rpartition(".")[2], ending)
+        guarded(on_import, name, folders)
 
 
 def start() -> None:
@@ -400,6 +417,8 @@ def start() -> None:
     for kind, name in records:
         if kind == "calls":
             report = lambda *_: None  # noqa: E731
+        elif kind == "module":
+            modules.add(name)
         elif kind in ("variable", "named", "waived"):
             variables[name] = kind
         else:
@@ -414,13 +433,13 @@ def start() -> None:
                 path, _, last = path.rpartition("/")
                 children.setdefault(path, []).append(last)
     os.environ.__class__ = os.environb.__class__ = Environ
+    sys.meta_path.append(LastFinder)
     if paths:
         for function in (os.stat, os.lstat, os.access):
             PathTest(function)
         # Up to Python 3.10, pathlib keeps the function that it finds when a .pth file imports it.
         if accessor := getattr(sys.modules.get("pathlib"), "_NormalAccessor", None):
             accessor.stat = os.stat
-        sys.meta_path.append(LastFinder())
         sys.addaudithook(audit)
 
 

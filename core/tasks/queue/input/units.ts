@@ -41,7 +41,8 @@ export function sizeNote({ json }: Field): string | null {
   }
   const size = parseSize(json);
   const written = String(json).trim();
-  if (size === null || /i/i.test(written) || written.endsWith(size.unit)) return null;
+  // 4GB and 4gb differ, but everyone reads 4G as GiB.
+  if (size === null || !/[^i]b$/i.test(written) || written.endsWith(size.unit)) return null;
   return `a memory of ${written} means ${size.amount} ${size.unit}.`;
 }
 

@@ -208,7 +208,7 @@ export function stateOf({ suggest }: Context, task: TaskView): TaskState {
 
 /** Plans a task as `synkti run` does, and passes on its notes. @throws UserError */
 export async function plan(
-  { session, cluster, note, advise, target, queue }: Context,
+  { session, cluster, advise, target, queue }: Context,
   request: RunRequest,
   provided: readonly string[] = [],
 ): Promise<RunPlan> {
@@ -219,7 +219,6 @@ export async function plan(
     { ...request, fields, interpreter: target.python, queue },
     { ...room, variables: [...(room.variables ?? []), ...provided] },
   );
-  if (planned.choices.emptied !== undefined) note(`Empty folders: ${planned.choices.emptied}.`);
   const advice = await adviseOnRun(cluster, room, planned);
   await refuseInPython(advice, planned, runsHere(session));
   advise(advice);

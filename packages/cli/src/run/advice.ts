@@ -82,7 +82,8 @@ export function writeFollowing(typed: Typed, advice: readonly Advice[]): void {
 
 /** Stops the run if any of its advice is a refusal. @throws UserError */
 export async function refuse(typed: Typed, plan: RunPlan, advice: readonly Advice[], isHere: boolean): Promise<void> {
-  const refusals = await findRefusals(advice, plan, isHere);
+  const all = await findRefusals(advice, plan, isHere);
+  const refusals = all.filter(({ refusal }) => refusal);
   if (refusals.length === 0) return;
   refusals.forEach(traceRemedy);
   // A flag replaces a list of the project's settings, so only the values that the user has typed can be left out.
@@ -94,11 +95,8 @@ export async function refuse(typed: Typed, plan: RunPlan, advice: readonly Advic
     ]);
     return flagWords(Object.fromEntries(flags)).map(shellWord).join(' ');
   };
-  // Following the notes too saves a failed run. A wider project could bring further refusals.
-  const projects = [undefined, joinChanges(refusals)?.project];
-  const notes = advice.filter(
-    ({ refusal, changes, versions }) => !refusal && !versions && changes && projects.includes(changes.project),
-  );
+  // Following the notes too saves a failed run.
+  const notes = all.filter(({ refusal, changes }) => !refusal && changes);
   const likely = likelyChanges(refusals, plan);
   const sending = likely && joinChanges([{ changes: likely }, ...notes]);
   writeNotes(notes);

@@ -77,7 +77,6 @@ export function writePlan(
     ...(top !== undefined && { Project: `only this folder of ${top}` }),
     ...(project.directory !== '.' && { Project: `${project.root}, in its folder ${project.directory}` }),
     'Runs on': place,
-    ...(choices.emptied !== undefined && { 'Empty folders': choices.emptied }),
     Packages: choices.packages,
     Resources: choices.resources,
     ...(price !== null && { 'On-Demand': onDemandPriceText(price, task.expectedMs) }),

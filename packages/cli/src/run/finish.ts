@@ -1,7 +1,7 @@
 /** The second half of `synkti run`: follows the task, downloads its files, and says what they lack. */
 
 import { constants } from 'node:os';
-import { join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import type { TaskView } from '@synkti/aws/tasks/view';
 import type { Session } from '@synkti/client';
 import { LocalClusterEnded } from '@synkti/client/local';
@@ -15,9 +15,11 @@ import {
   unsavedOutputOf,
 } from '@synkti/core/tasks/queue/files/task-folders';
 import { unchangedText } from '@synkti/core/tasks/queue/files/unchanged-files';
+import { excerptOf } from '@synkti/core/tasks/queue/reports/excerpt';
 import type { TaskSpec } from '@synkti/core/tasks/queue/task';
 import { messageOf } from '@synkti/core/text/error-message';
 import { countText, several, showBytes } from '@synkti/core/text/format';
+import { printable } from '@synkti/core/text/printable';
 import { HOUR_MS, SECOND_MS } from '@synkti/core/units';
 import { ClusterDeleted } from '@synkti/jobs';
 import { type GetResult, getRescued, leftBehindNote, sampleKept } from '@synkti/jobs/download';
@@ -58,6 +60,7 @@ const LOOK_MS = 3 * SECOND_MS;
 const MAX_LOOK_MS = 30 * SECOND_MS;
 /** A sweep can launch hundreds of nodes. */
 const MAX_NODES = 10;
+const MAX_ERROR_LINES = 15;
 
 export async function finish(session: CommandSession, accepted: Submitted, spec: Spec): Promise<Finished> {
   const { cluster, store } = accepted;
@@ -113,7 +116,8 @@ export async function finish(session: CommandSession, accepted: Submitted, spec:
   writeNotes(unsavedNotes(task, tasks));
   writeError(session.suggest(canceledNote(tasks)));
   if (accepted.arrays.size > 0 && tasks.length > 0) writeError(await sweepTable(session, accepted, tasks));
-  const notes = await readLastNotes(accepted, tasks, results);
+  if (accepted.arrays.size > 0 && !session.json) writeError(firstErrorText(tasks));
+  const notes = await readLastNotes(accepted, tasks);
   writeNotes([...notes, ...asNotes(pauseWarnings(tasks))], true);
   if (session.json) {
     const downloads = results.map(({ folder, what, files, bytes }) => ({
@@ -131,24 +135,25 @@ export async function finish(session: CommandSession, accepted: Submitted, spec:
   return { code, tasks, notes, flaw: output.flawText(tasks[0]) };
 }
 
-async function readLastNotes(
-  { tasks: [task], arrays, store }: Submitted,
-  views: readonly TaskView[],
-  results: readonly GetResult[],
-): Promise<Advice[]> {
-  const indexes = arrays.get(task?.id ?? '')?.map(String) ?? ['.'];
-  const outputs = results.flatMap(({ folder, what }) =>
-    what === 'output' ? indexes.map((one) => join(folder, one)) : [],
-  );
+async function readLastNotes({ tasks: [task], store }: Submitted, views: readonly TaskView[]): Promise<Advice[]> {
   // The files are downloaded by now, so a failed read must not change the exit code.
   const used = await readVersions(store, views, task ?? null).catch((error) => ({
     versions: null,
     changes: [`it is unknown whether versions have changed during the work: ${messageOf(error)}`],
   }));
-  return lastNotes(task as TaskSpec, outputs, used);
+  return lastNotes(task as TaskSpec, used);
 }
 
 /** The files are downloaded by now, so a failed read must not change the exit code. */
+/** A sweep prints no logs, so this shows how its first failed task has ended. */
+function firstErrorText(views: readonly TaskView[]): string {
+  const { id, lease } = views.toSorted(byIndex).find(({ state }) => state === 'failed') ?? {};
+  const text = lease ? excerptOf(lease).trimEnd() : '';
+  if (text === '') return '';
+  const lines = text.split('\n').slice(-MAX_ERROR_LINES);
+  return `\nThe log of ${id} ends with:\n${lines.map((line) => `| ${printable(line)}\n`).join('')}`;
+}
+
 async function sweepTable(session: CommandSession, sweep: Submitted, views: readonly TaskView[]): Promise<string> {
   const tasks = views.toSorted(byIndex).map((view) => ({ ...view, array: null }));
   const table = [{ tasks, nowMs: Date.now() }, tasks, false] as const;

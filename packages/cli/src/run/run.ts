@@ -206,11 +206,7 @@ async function run(
   // A run that waits can tell at its end whether packages without a pin really got other versions.
   const certain = flags.dryRun || flags.detach ? advice : advice.filter(({ versions }) => versions === undefined);
   writeAdvice(typed, certain);
-  const task = withWarnings(
-    withSettings(plan.task, { ...settings.fields, hasProjectData }, root),
-    advice,
-    plan.emptied,
-  );
+  const task = withWarnings(withSettings(plan.task, { ...settings.fields, hasProjectData }, root), advice);
   const submission = { ...given, tasks: [task] };
   const access = { ...flags, cluster: cluster.name };
   if (flags.dryRun === true) {

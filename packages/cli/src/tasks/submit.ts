@@ -1,7 +1,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { AwsFailure } from '@synkti/aws/explain';
-import { completeCommands, wrap } from '@synkti/client/terminal';
+import { type Advice, completeCommands, wrap } from '@synkti/client/terminal';
 import { sumOf } from '@synkti/core/sum';
 import type { TaskSpec } from '@synkti/core/tasks/queue/task';
 import { countText, several, showBytes } from '@synkti/core/text/format';
@@ -26,7 +26,7 @@ import {
   type TaskFlags,
 } from '@synkti/jobs/submit';
 import type { Command } from 'commander';
-import { addClusterOptions, type ClusterFlags, splitOperands } from '../flags.ts';
+import { addClusterOptions, type ClusterFlags, collect, splitOperands } from '../flags.ts';
 import { writeNotes } from '../notes.ts';
 import { type CommandSession, withSession } from '../session.ts';
 import { stoppable } from '../signals.ts';
@@ -56,7 +56,7 @@ Exit codes: 0 all tasks are in the queue; 1 AWS failed; 2 invalid task or
 arguments; 130 canceled (Ctrl-C). With --wait: 0 all tasks are done; otherwise
 the exit code of the first failed task, or 1.`;
 
-type SubmitFlags = ClusterFlags & TaskFlags & { readonly wait?: boolean };
+type SubmitFlags = ClusterFlags & TaskFlags & { readonly wait?: boolean; readonly without?: readonly string[] };
 
 /** `synkti submit`: adds tasks to the queue of a cluster. */
 export function register(program: Command): void {
@@ -67,7 +67,12 @@ export function register(program: Command): void {
     .usage('[options] <file> | - | -- <command...>')
     .argument('[file]', 'File with one task per line as a JSON object, or - for standard input.')
     .argument('[command...]', 'Program and arguments after --, run without a shell.')
-    .option('--wait', 'Follow the tasks until they end, and exit with their status.');
+    .option('--wait', 'Follow the tasks until they end, and exit with their status.')
+    .option(
+      '--without <secret:NAME>',
+      'Send this variable of --env although it looks like a credential (repeatable).',
+      collect,
+    );
   startWithExamples(addClusterOptions(addTaskOptions(command)), EXAMPLES)
     .addHelpText('after', NOTES)
     .action(async (_file: unknown, _rest: unknown, flags: SubmitFlags, ran: Command) => {
@@ -78,18 +83,36 @@ export function register(program: Command): void {
 /** @returns the exit code. @throws UserError, AwsFailure */
 async function submit(operands: readonly string[], argv: readonly string[], flags: SubmitFlags): Promise<number> {
   const { words, command } = splitOperands(operands, argv);
-  const submission = readSubmission(words, command, flags);
+  const submission = readSubmission(words, command, { ...flags, without: undefined });
   const file = command?.find((word) => !isAbsolute(word) && existsSync(word) && statSync(word).isFile());
   if (file !== undefined && flags.workdir === undefined && flags.image === undefined) {
     writeError(`Tasks start in an empty folder, without your ${file}. To send this folder, add --workdir .\n`);
   }
-  writeNotes([...repeatedFlagNotes(argv), ...adviseOnFiles(submission)]);
+  const advice = adviseOnFiles(submission);
+  if (command !== null) refuseCredentials(advice, flags);
+  writeNotes([...repeatedFlagNotes(argv), ...advice]);
   const work = async (session: CommandSession): Promise<number> => {
     const accepted = await send(session, submission, flags, writeNotes);
     if (accepted === null) return 130;
     return conclude(session, accepted, submission, flags);
   };
   return await withSession(flags, work, { submits: true });
+}
+
+/** A file of tasks only gets a warning, because programs write such files, and have no way to insist. @throws UserError */
+function refuseCredentials(advice: readonly Advice[], flags: SubmitFlags): void {
+  const names = advice
+    .flatMap(({ remedy, changes }) => (remedy === 'secret-for-env' ? (changes?.secret ?? []) : []))
+    .filter((name) => !flags.without?.includes(`secret:${name}`));
+  if (names.length === 0) return;
+  const lines = [
+    `--env has ${several(names)}, which looks like a credential, and everyone who can read the task would see its value. Nothing was uploaded.`,
+    'Store it as a secret:',
+    ...names.map((name) => completeCommands(`  synkti secrets set ${name}`, flags)),
+    `Then use this in place of its --env: ${names.map((name) => `--secret ${name}`).join(' ')}`,
+    `To send it anyway, add: ${names.map((name) => `--without secret:${name}`).join(' ')}`,
+  ];
+  throw new UserError(lines.join('\n'));
 }
 
 const countTasks = ({ tasks, arrays }: AcceptedSubmission): number =>

@@ -30,14 +30,6 @@ export const foldersToCreate = (project: Project, dataPaths: readonly string[]):
   ...foldersBesideData(project, dataPaths),
 ];
 
-/** Returns those of the created folders that have files on this machine, other than hidden ones. */
-export const foldersWithUnsentFiles = ({ root }: Project, created: readonly string[]): string[] =>
-  created.filter((path) =>
-    firstEntries(join(root, path), 10 * MAX_UNSENT_FOLDERS).some(
-      ({ name }) => !CACHE_FOLDER.test(name) && !created.includes(`${path}/${name}`),
-    ),
-  );
-
 /** Returns the project's folders that have no file to send, other than hidden folders, `__pycache__`, and data. */
 function foldersWithoutFiles({ scan }: Project, dataPaths: readonly string[]): string[] {
   const tops = emptyFolders(scan);
@@ -50,7 +42,7 @@ function foldersWithoutFiles({ scan }: Project, dataPaths: readonly string[]): s
 /**
  * Returns the unsent folders beside the local data, because a program with the data `data/raw` expects `data/processed`
  * too. It leaves out those that the code may check for or create: the program would take an empty one for finished
- * work, or could fail. This is a guess, so the plan names each such folder.
+ * work, or could fail.
  */
 function foldersBesideData(project: Project, dataPaths: readonly string[]): string[] {
   const unsentSubfolders = (folder: string): string[] =>

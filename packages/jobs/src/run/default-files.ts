@@ -1,9 +1,8 @@
 /** Decides what `synkti tasks get` downloads without a flag. */
 import { specOf } from '@synkti/aws/tasks/end';
 import type { TaskView } from '@synkti/aws/tasks/view';
-import { unzip } from '@synkti/aws/zip';
 import { START } from '@synkti/core/tasks/queue/files/run-layout';
-import { workdirKey } from '@synkti/core/tasks/queue/keys';
+import { metadataOf } from '@synkti/core/tasks/queue/metadata';
 import { sampleKept } from '../tasks/download/kept-files.ts';
 import { findTasks, type TaskQueue } from '../tasks/named-tasks.ts';
 
@@ -22,15 +21,12 @@ export async function chooseDefaultDownload(queue: TaskQueue, name: string): Pro
   return kept !== undefined && (await isFromRun(queue, kept.task)) ? 'kept files' : 'output';
 }
 
-/** True if `synkti run` submitted the task. For a container, it downloads the task's archive to find that out. */
+/** True if `synkti run` submitted the task. */
 async function isFromRun({ store, reader }: TaskQueue, task: TaskView): Promise<boolean> {
   // A node archives a task shortly after its end, and only its record then has the spec.
   const spec =
     (await specOf(store, task)) ?? (await reader.read([task.id])).tasks.find(({ key }) => key === task.key)?.spec;
-  if (spec?.workdir === undefined) return false;
-  if (spec.work.kind === 'process') return spec.work.command[1] === START;
-  // A container keeps its own command, so only its archive tells.
-  const chunks: Uint8Array[] = [];
-  const exists = await store.copy(workdirKey(spec.workdir.sha256), async (chunk) => void chunks.push(chunk));
-  return exists && unzip(Buffer.concat(chunks)).some(({ path }) => path === START);
+  if (spec == null) return false;
+  const { runPlace, runSettings } = metadataOf(spec);
+  return spec.work.kind === 'process' ? spec.work.command[1] === START : (runPlace ?? runSettings) !== undefined;
 }

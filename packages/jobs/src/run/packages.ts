@@ -11,10 +11,16 @@ import { embeddedFile } from '@synkti/embedded';
 import { Correctable } from './correction.ts';
 import { fromEnvironment, indexLines } from './dependencies/active.ts';
 import { type Additions, extendCondaStep, readAdditions } from './dependencies/additions.ts';
-import { type ActiveFit, activeFit, compareWithEnvironment, listedPackages } from './dependencies/comparison.ts';
+import { type Comparison, compareWithEnvironment, unlisted } from './dependencies/comparison.ts';
 import { condaName } from './dependencies/conda.ts';
-import { activeEnvironment, type Environment, readTextOrEmpty, withDependencies } from './dependencies/environment.ts';
-import { entryFiles } from './dependencies/imports.ts';
+import {
+  activeEnvironment,
+  type Environment,
+  hasOnlySynkti,
+  inactiveEnvironment,
+  readTextOrEmpty,
+} from './dependencies/environment.ts';
+import { importsOf } from './dependencies/imports.ts';
 import { NODE_PROGRAM, nodeSetup } from './dependencies/node-modules.ts';
 import { ownVersionAdvice, taggedVersion } from './dependencies/own-version.ts';
 import { fromRequirements, refuseUndeclaredSelection, selectionFlags } from './dependencies/pyproject.ts';
@@ -32,6 +38,7 @@ import {
 import { localIndexes, planUvConfig, versionSettingsText } from './dependencies/uv-config.ts';
 import { workspaceLock } from './dependencies/uv-lock.ts';
 import { planUvRun } from './dependencies/uv-run.ts';
+import { isPython, type Source } from './inputs/code-text.ts';
 import { installedFiles, readPackage } from './own-package.ts';
 import type { Project } from './project.ts';
 import type { ExpectedPython } from './python-version.ts';
@@ -59,10 +66,8 @@ export interface PackagePlan {
   readonly redirectsUv?: boolean;
   /** The lock file, if there is one, and its versions of each package. */
   readonly lock?: { readonly name: string; readonly versions: ReadonlyMap<string, readonly string[]> };
-  /** Says whether `--active` could take the place of the project's files. */
-  readonly activeFit?: ActiveFit;
-  /** The names of the packages that the task gets, as far as the files and the user's environment tell. */
-  readonly names?: readonly string[];
+  /** What a plain run has, and what the program imports. A container has no comparison. */
+  readonly comparison?: Comparison;
   readonly advice: readonly Advice[];
 }
 
@@ -97,7 +102,7 @@ function refuseConflictingOptions({ active, extra, group, hasSetup, requirements
  * @param replaced the names that options give in another version.
  * @throws UserError
  */
-export async function chooseSource(
+async function chooseSource(
   project: Project,
   request: PackageRequest,
   environment: Environment | null,
@@ -123,34 +128,48 @@ export async function chooseSource(
  * @param given the user's own setup, which `with` and `tools` extend.
  * @throws UserError
  */
-export async function planPackages(project: Project, request: PackageRequest, given: Table = {}): Promise<PackagePlan> {
+export async function planPackages(
+  project: Project,
+  request: PackageRequest,
+  sources: readonly Source[],
+  given: Table = {},
+): Promise<PackagePlan> {
   const { active, hasSetup, requirements, command = [] } = request;
   const [added, tools] = [readAdditions(project, request.with), readAdditions(project, request.tools)];
   const names = addedPackageNames(project, added);
   const readsFiles = !active && !hasSetup && requirements === undefined;
-  const environment = active || readsFiles ? activeEnvironment(request.interpreter) : null;
+  const environment = activeEnvironment(request.interpreter);
   const chosen = await chooseSource(project, request, environment, names);
   const { source } = chosen;
   const setup = planSetup(chosen, request, added, tools, given);
-  const uvRun = planUvRun(project, command);
+  const uvRun = planUvRun(project, sources);
   const usesIndexes =
     setup.fields.setup !== undefined &&
     source?.locked === undefined &&
     !foldersUpToRoot(project).some((one) => one.has('uv.toml'));
   const nodeAdvice = readsFiles && NODE_PROGRAM.test(command[0] ?? '') ? nodeSetup(project) : undefined;
-  const fit = readsFiles ? activeFit(chosen, request, environment) : 'none';
+  const isUsed = environment !== null && !hasOnlySynkti(environment);
+  const plain =
+    isUsed || !sources.some(isPython) ? environment : inactiveEnvironment(project.root, request.interpreter);
+  const comparison = {
+    ...chosen,
+    request,
+    added: names,
+    environment: plain,
+    imports: importsOf(project, sources),
+  };
   const hasOwnPython = source?.steps.conda !== undefined || added.conda.map(condaName).includes('python');
-  // uv installs the packages of such a script itself.
-  const isUvScript =
-    command.slice(0, 2).join(' ') === 'uv run' &&
-    entryFiles(project, request).some((one) => hasInlineMetadata(project, one));
+  // uv installs the packages of such a script itself, and a Python that the command names by its path has its own.
+  const bringsPackages =
+    /\/python[\d.]*$/.test(command[0] ?? '') ||
+    (command.slice(0, 2).join(' ') === 'uv run' && sources.some(({ path }) => hasInlineMetadata(project, path)));
   const compared =
-    readsFiles && nodeAdvice === undefined && !isUvScript
-      ? [...unusedFilesAdvice(chosen, request), ...compareWithEnvironment(chosen, request, names, { environment, fit })]
+    readsFiles && nodeAdvice === undefined && !bringsPackages
+      ? [...unusedFilesAdvice(chosen, request), ...compareWithEnvironment(comparison)]
       : [];
   // The user's environment takes the place of the dependency files above the folder too, and so does another tool's file.
   const hasOtherSource =
-    isUvScript || compared.some(({ changes, remedy }) => changes?.active || remedy === 'export-packages');
+    bringsPackages || compared.some(({ changes, remedy }) => changes?.active || remedy === 'export-packages');
   return {
     ...setup,
     text: packagesText(chosen, request),
@@ -164,12 +183,11 @@ export async function planPackages(project: Project, request: PackageRequest, gi
       expectedPython: expectedPython(chosen, request, environment),
     }),
     variables: source?.variables,
-    activeFit: fit,
-    names: [...withDependencies(environment, [...(source?.direct ?? []), ...(source?.locked?.keys() ?? []), ...names])],
+    comparison: bringsPackages ? { ...comparison, imports: importsOf(project, []) } : comparison,
     redirectsUv: uvRun.usesTaskEnvironment,
     ...(source?.locked && { lock: { name: source.name, versions: source.locked } }),
     advice: [
-      ...(readsFiles ? await besideScriptAdvice(chosen, request, [...listedPackages(chosen), ...request.with]) : []),
+      ...(readsFiles ? await besideScriptAdvice(chosen, request, unlisted(comparison, comparison.imports.needed)) : []),
       ...compared,
       ...(usesIndexes || (readsFiles && !hasOtherSource) ? outerFilesAdvice(chosen, usesIndexes) : []),
       ...(source?.advice ?? []),

@@ -3,7 +3,7 @@ import type { Advice, Changes } from '@synkti/client/terminal';
 import type { TaskSpec } from '@synkti/core/tasks/queue/task';
 import { UserError } from '@synkti/core/text/user-error';
 import { projectSubmission, type Submission } from '../tasks/submit/submission.ts';
-import { foldersToCreate, foldersWithUnsentFiles } from './created-folders.ts';
+import { foldersToCreate } from './created-folders.ts';
 import { adviseBeforeRun } from './diagnosis/diagnose.ts';
 import type { LeftOut, RunFacts } from './diagnosis/rule.ts';
 import { findLeftOut } from './inputs/left-out.ts';
@@ -28,8 +28,6 @@ export interface RunPlan extends RunFacts {
   /** What the user should read before a node starts. */
   readonly advice: readonly Advice[];
   readonly choices: Choices;
-  /** The folders that start empty on the node, although they have files here. */
-  readonly emptied: readonly string[];
   readonly requiredPython: string | undefined;
   readonly expectedPython: PackagePlan['expectedPython'];
   /** Plans the same run with other options. */
@@ -60,17 +58,17 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
     tools,
     hasSetup: given.setup != null,
   };
+  const sources = programSources(project, wanted);
   const draft: Draft = {
     request,
     inputs,
     program,
-    packages: isImage ? FROM_IMAGE : await planPackages(project, wanted, given),
+    packages: isImage ? FROM_IMAGE : await planPackages(project, wanted, sources, given),
     repository: options.git ? buildRepository(project, dataPlaces) : undefined,
     results: await findLayers(request, inputs, command),
     createdFolders: isImage ? [] : foldersToCreate(project, dataPlaces),
     provided: room?.variables ?? [],
   };
-  const sources = programSources(project, wanted);
   let leftOut = findLeftOut(draft, sources);
   let parsed = parseTask(draft, leftOut);
   // Only packing tells which files do not fit.
@@ -81,23 +79,13 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
   }
   const requested = withNodeOptions(parsed.tasks[0] as TaskSpec, draft);
   const task = room === undefined ? requested : fitDefaultResources(requested, given, room);
-  const run: RunFacts = {
-    project,
-    task,
-    wanted,
-    data,
-    env: process.env,
-    activeFit: draft.packages.activeFit ?? 'none',
-    leftOut,
-  };
-  const emptied = foldersWithUnsentFiles(project, draft.createdFolders);
+  const run: RunFacts = { project, task, wanted, data, packages: draft.packages, sources, leftOut };
   const isLowered = task.cpus !== requested.cpus || task.memoryMiB !== requested.memoryMiB;
   return {
     ...run,
     submission: { ...parsed, tasks: [task] },
-    advice: adviseBeforeRun({ ...run, draft, localData: parsed.localData, sources }),
-    choices: describeChoices(draft, { task, isLowered, emptied }),
-    emptied,
+    advice: adviseBeforeRun({ ...run, draft, localData: parsed.localData }),
+    choices: describeChoices(draft, task, isLowered, sources),
     requiredPython: draft.packages.python,
     expectedPython: draft.packages.expectedPython,
     replan: (changes) => planRun({ ...request, fields: { ...request.fields, ...changes } }, room),

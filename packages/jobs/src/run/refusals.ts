@@ -1,39 +1,65 @@
 /** Stops a run that would give another result than a plain one. One error has all reasons, so that one answer is enough. */
 
+import { isDeepStrictEqual } from 'node:util';
 import { type Advice, type Changes, joinChanges, wrap } from '@synkti/client/terminal';
 import { UserError } from '@synkti/core/text/user-error';
 import { adviceText, formatChanges } from './correction.ts';
-import type { ReplannableRun, RunFacts } from './diagnosis/rule.ts';
+import { adviseOnImports, changesForActive } from './dependencies/comparison.ts';
+import type { LeftOut, ReplannableRun, RunFacts } from './diagnosis/rule.ts';
 import { possibleRefusals } from './inputs/left-out.ts';
 import { isWaived, openAdvice } from './waivers.ts';
 
-/** Returns the refusals among the open advice, and those that a wider project would get next. */
+/** Returns the refusals among the open advice, with all other advice that the same answer should cover. */
 export async function findRefusals(
   advice: readonly Advice[],
   plan: ReplannableRun,
   isHere: boolean,
 ): Promise<Advice[]> {
   const certain = advice.filter(({ refusal }) => refusal !== undefined);
-  const refusals = [...certain, ...(certain.length > 0 ? possibleRefusals(plan.leftOut) : [])];
-  const project = joinChanges(refusals)?.project;
-  const wider = project === undefined ? null : await plan.replan({ project }).catch(() => null);
-  if (project === undefined || wider === null) return refusals;
-  const further = openAdvice(wider.advice, wider, isHere).filter(({ refusal }) => refusal !== undefined);
-  const covers = (next: Advice, one: Advice): boolean =>
-    isWaived([next.refusal?.without ?? ''], one.refusal?.without ?? '');
-  return [
-    ...refusals.map((one) => {
-      const next = further.find((other) => covers(other, one));
-      return next?.remedy
-        ? {
-            ...one,
-            remedy: one.remedy ?? next.remedy,
-            changes: joinChanges([one, next, ...(one.changes ? [] : [{ changes: { project } }])]),
-          }
-        : one;
-    }),
-    ...further.filter((next) => !refusals.some((one) => covers(next, one))),
+  const notes = advice.filter(({ refusal, changes, versions }) => !refusal && changes && !versions);
+  return certain.length === 0 ? [] : withNextAdvice([...certain, ...notes], plan, isHere);
+}
+
+/** Adds the other advice on a run, the inputs that it may use, and the same for the wider project that any of it asks for. */
+export async function withNextAdvice(
+  found: readonly Advice[],
+  plan: ReplannableRun,
+  isHere: boolean,
+): Promise<Advice[]> {
+  const all = [...found];
+  const next = [
+    ...openAdvice(plan.advice, plan, isHere),
+    ...possibleRefusals(plan.leftOut, found[0]?.refusal?.without),
   ];
+  for (const one of next) {
+    const isKnown = all.some(({ refusal }) => refusal && isWaived([refusal.without], one.refusal?.without ?? ''));
+    const adds = one.changes ? !isDeepStrictEqual(joinChanges([...all, one]), joinChanges(all)) : one.refusal;
+    if (adds && !isKnown && !one.versions) all.push(one);
+  }
+  const { project, active } = joinChanges(all.filter(({ refusal }) => !refusal?.isLikelyOutput)) ?? {};
+  if (project === undefined || project === plan.project.root) return all;
+  const wider = await plan.replan({ project, ...(active && changesForActive(plan.wanted)) }).catch(() => null);
+  return wider?.project.root === project
+    ? withNextAdvice(
+        all.map((one) => inWider(one, wider)),
+        wider,
+        isHere,
+      )
+    : all;
+}
+
+/** A wider project can ignore the paths that it was to send, and its dependency files can list the missing modules. */
+function inWider(one: Advice, { project, leftOut, packages }: ReplannableRun): Advice {
+  if (one.remedy === 'add-imports')
+    return (packages.comparison && adviseOnImports(packages.comparison)) ?? { text: one.text };
+  const path = one.refusal?.without ?? '';
+  const overlaps = ({ without, isOutput, names }: LeftOut): boolean =>
+    isWaived([without], path) || (isWaived([path], without) && !isOutput && !names[0]?.startsWith('own '));
+  const unsent = path.startsWith('..') ? leftOut.filter(overlaps).flatMap(({ refusal }) => refusal('') ?? []) : [];
+  const remedy = one.remedy ?? unsent[0]?.remedy;
+  return remedy && unsent.length > 0
+    ? { ...one, remedy, changes: joinChanges([one, ...unsent, { changes: { project: project.root } }]) }
+    : one;
 }
 
 /** The changes with which a run goes without all of these. */
@@ -78,7 +104,7 @@ export function refusalsText(
 
 /** Stops a submission of the Python API. @throws UserError */
 export async function refuseInPython(advice: readonly Advice[], plan: ReplannableRun, isHere: boolean): Promise<void> {
-  const refusals = await findRefusals(advice, plan, isHere);
+  const refusals = (await findRefusals(advice, plan, isHere)).filter(({ refusal }) => refusal);
   if (refusals.length > 0)
     throw new UserError(refusalsText(refusals, plan, (changes) => formatChanges(changes, false)));
 }

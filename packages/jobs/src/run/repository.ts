@@ -4,12 +4,11 @@
  */
 import { existsSync, mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
-import type { Advice } from '@synkti/client/terminal';
+import { join } from 'node:path';
 import { BOUNDS } from '@synkti/core/tasks/queue/fields';
 import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
 import { hasPrivateContent, MAX_KEY_BYTES } from '@synkti/core/text/credentials';
-import { several, showBytes } from '@synkti/core/text/format';
+import { showBytes } from '@synkti/core/text/format';
 import { UserError } from '@synkti/core/text/user-error';
 import { askGit, runGit } from '../git.ts';
 import { Correctable } from './correction.ts';
@@ -19,8 +18,6 @@ export interface Repository {
   readonly commit: string;
   /** The contents of the files, by their paths in `.git`. */
   readonly files: Readonly<Record<string, string | Buffer>>;
-  /** Says in what the repository differs from the user's. */
-  readonly advice: Advice | null;
 }
 
 /** A line of a tree or of the index. */
@@ -124,17 +121,7 @@ export function buildRepository(project: Project, dataPaths: readonly string[]):
     config: gitConfig(git, format),
     'info/exclude': '.synkti-*\n',
   };
-  const unsent = pathsOf(hidden).filter((path) => !secret.includes(path));
-  const inner = project.scan.withReason('repository').map(({ path }) => dirname(path));
-  const hasHistory = git.ask('rev-list --all HEAD --max-count=2').includes('\n');
-  const differences = [
-    hasHistory ? 'has only the current commit, so commands such as git log and git describe answer differently' : [],
-    inner.length > 0 ? `lacks the repositories in ${several(inner)}, so Git reports the outer commit there` : [],
-    secret.length > 0 ? `omits the committed version of ${several(secret)}, because that can hold credentials` : [],
-    unsent.length > 0 ? `omits the contents of ${several(unsent)}, so Git shows no changes there` : [],
-  ].flat();
-  const text = `the task's repository ${differences.join('. It ')}.`;
-  return { commit, files, advice: differences.length === 0 ? null : { text, isRepeated: true } };
+  return { commit, files };
 }
 
 const pathsOf = (entries: readonly GitEntry[]): string[] => [...new Set(entries.map(({ path }) => path))];

@@ -93,14 +93,6 @@ it('advises only to fetch an empty submodule, before and after the failure', asy
   expect(JSON.stringify(await diagnose(planned, lease))).toContain('lib is an empty submodule');
 });
 
-it.each([
-  ['true', /^$/],
-  [COMMIT, /has only the current commit/],
-  [`mkdir sub; cd sub; git init -q; : > b; ${COMMIT}`, /lacks the repositories in sub,/],
-])('says in what the repository of --git differs after %j', async (line, text) => {
-  expect((await plan({}, { line: `git init -q; ${COMMIT}; ${line}`, fields: { git: true } })).said).toMatch(text);
-});
-
 it('creates the links whose targets the task has, except in its own folders', async () => {
   const files = { 'src/b.py': '', '.gitignore': '/ignored\n/data', 'ignored/x': '', 'data/x': '', '.env': '' };
   const links =
@@ -125,15 +117,15 @@ it('creates the links whose targets the task has, except in its own folders', as
   expect(submission.folders[0]?.paths).not.toContain('settings');
 });
 
-it('names the folders that lose their files, and the arguments that a sweep replaces', async () => {
-  const files = { '.gitignore': '*.csv', 'in/deep/a.csv': '', 'cache/.b.csv': '' };
-  const { choices } = await plan(files, {
-    line: 'mkdir empty',
-    command: 'a.py n={N} {M}',
-    fields: { each: { N: ['1'] } },
-  });
+it('names the arguments that a sweep replaces', async () => {
+  const { choices } = await plan(
+    {},
+    {
+      command: 'a.py n={N} {M}',
+      fields: { each: { N: ['1'] } },
+    },
+  );
   expect(choices).toMatchObject({
-    emptied: expect.stringMatching(/^in\/deep\/, created/),
     replaced: expect.stringContaining("value in 'n={N}'. "),
   });
 });
@@ -165,14 +157,13 @@ it('joins the changes of all advice', () => {
 });
 
 it.each([
-  ['from an index', {}, { active: true }, 'shared==1'],
+  ['from an index', {}, { active: true }],
   [
     'from the folder above',
     { 'shared-1.dist-info/direct_url.json': '{"url": "file:///own"}' },
     { active: true, project: expect.any(String) },
-    '',
   ],
-])('advises on a module of the repository that is installed %s', async (_, record, changes, pin) => {
+])('advises on a module of the repository that is installed %s', async (_, record, changes) => {
   const interpreter = environmentWith({ 'shared-1.dist-info/INSTALLER': 'pip', ...record });
   const root = folderWith({
     's/t/b.py': 'import shared',
@@ -182,7 +173,6 @@ it.each([
   });
   const planned = await planRun({ folder: join(root, 's/t'), command: ['b.py'], interpreter });
   expect(joinChanges(planned.advice)).toEqual(changes);
-  expect(/shared==\d/.exec(JSON.stringify(planned.advice))?.[0] ?? '').toBe(pin);
   const lease = { state: 'failed', tail: "ModuleNotFoundError: No module named 'shared'\n" } as Lease;
   expect((await diagnose(planned, lease))?.changes).toMatchObject(changes);
 });
@@ -356,7 +346,10 @@ it.each([
 it('finds the member of a workspace whose package is named after the missing module', async () => {
   const entry = (name: string, rest = '') => `[[package]]\nname = "${name}"\nversion = "1"\n${rest}\n`;
   const lock = `version = 1\n[manifest]\nmembers = ["root", "lib"]\n${entry('root', 'source = { virtual = "." }')}${entry('lib', 'dependencies = [{ name = "cowsay-python" }]')}${entry('cowsay-python')}`;
-  const planned = await plan({ 'pyproject.toml': '[project]\nname = "root"\nversion = "1"', 'uv.lock': lock });
+  const planned = await plan({
+    'pyproject.toml': '[project]\nname = "root"\nversion = "1"\n[tool.uv.workspace]',
+    'uv.lock': lock,
+  });
   const lease = { state: 'failed', tail: "ModuleNotFoundError: No module named 'cowsay'\n" } as Lease;
   expect((await diagnose(planned, lease))?.changes?.command).toContain('--all-packages');
 });

@@ -1,9 +1,9 @@
 import { queueReader } from '@synkti/aws/tasks/reader';
-import { zip } from '@synkti/aws/zip';
 import { ARRAY_INDEX_VARIABLE } from '@synkti/core/tasks/queue/arrays/arrays';
 import { writeKeptFiles } from '@synkti/core/tasks/queue/files/kept-files';
 import { START } from '@synkti/core/tasks/queue/files/run-layout';
-import { keptKey, workdirKey } from '@synkti/core/tasks/queue/keys';
+import { keptKey } from '@synkti/core/tasks/queue/keys';
+import { withMetadata } from '@synkti/core/tasks/queue/metadata';
 import { expect, it, onTestFinished } from 'vitest';
 import { chooseDefaultDownload } from '../../src/run/default-files.ts';
 import { startBucket } from '../tasks/bucket.ts';
@@ -19,11 +19,10 @@ it.each([
   const bucket = await startBucket('synkti-training');
   onTestFinished(() => bucket.close());
   const { store } = bucket;
-  const body = zip([{ path, bytes: Buffer.from('true') }]);
-  const workdir = { sha256: 'a'.repeat(64), bytes: body.length };
+  const workdir = { sha256: 'a'.repeat(64), bytes: 100 };
   const work = kind === 'process' ? { kind, command: ['sh', path] } : { kind, image: 'python', args: [], gpus: 0 };
-  const spec = specOf('fit', { output: 'out', work, workdir });
-  await bucket.put(workdirKey(workdir.sha256), body);
+  const plain = specOf('fit', { output: 'out', work, workdir });
+  const spec = path === START ? withMetadata(plain, { runPlace: { root: '/p', directory: '.' } }) : plain;
   await bucket.put(keptKey(spec, 1), writeKeptFiles({ files: 1, bytes: 4, emptyFolders: [], links: [], leftOut: [] }));
   await bucket.complete(spec, output);
   expect(await chooseDefaultDownload({ cluster: 'training', store, reader: queueReader(store, 60_000) }, 'fit')).toBe(

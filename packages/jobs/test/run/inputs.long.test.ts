@@ -6,7 +6,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { planRun } from '../../src/run/plan.ts';
 import { openAdvice } from '../../src/run/waivers.ts';
 import { runPlanned } from './observed.ts';
-import { type Files, folderWith } from './planned.ts';
+import { environmentWith, type Files, folderWith } from './planned.ts';
 
 const PRELUDE = 'import glob, os, shutil, sqlite3, subprocess, sys\nfrom os.path import *\nfrom pathlib import Path\n';
 const IGNORED = {
@@ -217,4 +217,57 @@ it('only records a variable that a library reads', async () => {
   );
   expect([status, existsSync(join(marker, 'problem'))]).toEqual([0, false]);
   expect(readFileSync(join(marker, 'library-variables'), 'utf8')).toBe('KERAS_BACKEND\n');
+});
+
+it.each([
+  ['import rust\nrust.Thing("data")', 'before: data/'],
+  ['from rust import Thing as T\nT(1, source=join("data", "a.txt"))', 'before: data/'],
+  ['import rust\np = "results/r.json"\nrust.Thing(p)', 'before: results/'],
+  ['import rust\ndef f(p): rust.Reader().scan(["data/a.txt"])', 'before: data/'],
+  ['import rust\ndef f(p): rust.load(p)\nf("data")', 'before: data/'],
+  ['def f():\n  import rust\n  rust.Writer("results"), rust.plot(x, label="data"), rust.File().create("data")', 'runs'],
+  ['def f(p):\n  import pandas\n  pandas.read_csv(p)\ndefault = "data/a.txt"', 'runs'],
+])('takes any library for a native reader in %j', async (code, wanted) => {
+  expect(await outcome(code, IGNORED)).toBe(wanted);
+});
+
+it.each([
+  ['try: import rare\nexcept ImportError: pass', [], true],
+  ['import importlib.util\nimportlib.util.find_spec("ra" + "re")', [], true],
+  ['try: import rare\nexcept ImportError: pass', ['optional-imports'], false],
+  ['try: import absent\nexcept ImportError: pass', [], false],
+  ['sys.path.append("site-packages")\nimport lib', [], false],
+])('tells whether %j misses a module of a plain run, without %j', async (code, without, isMissed) => {
+  const interpreter = environmentWith({ 'rare-1.0.dist-info/INSTALLER': 'pip' }, {});
+  const folder = folderWith({
+    'a.py': PRELUDE + code,
+    ...library('lib', 'try: import rare\nexcept ImportError: pass'),
+  });
+  const { status, advice } = runPlanned(await planRun({ folder, command: ['a.py'], interpreter, fields: { without } }));
+  expect([status, (await advice())?.changes]).toEqual(isMissed ? [1, { with: ['rare==1.0'] }] : [0, undefined]);
+});
+
+it.each([
+  ['import rare\nfolder = "../data"', 's'],
+  ['folder = "data"\nexists(folder)\ntry: import rare\nexcept ImportError: pass', '.'],
+])('answers the package and the data of %j at once', async (code, inside) => {
+  const interpreter = environmentWith({ 'rare-1.0.dist-info/INSTALLER': 'pip' }, {});
+  const root = folderWith({ ...IGNORED, '.git/HEAD': '', [`${inside}/a.py`]: PRELUDE + code });
+  const { advice } = runPlanned(await planRun({ folder: join(root, inside), command: ['a.py'], interpreter }));
+  const changes = { with: ['rare==1.0'], data: [join(root, 'data')], ...(inside !== '.' && { project: root }) };
+  expect((await advice())?.changes).toEqual(changes);
+});
+
+it.each([
+  ['os.makedirs(sys.argv[2])\nexists(sys.argv[1])', ['data/in', 'data/new']],
+  ['exists(sys.argv[1])', ['data/in', '--out-folder', 'data/new']],
+])('suggests to go without the output that %j gets in %j', async (code, words) => {
+  const files = { '.gitignore': 'in/\nnew/', 'data/b': '', 'data/in/a': '', 'data/new/a': '' };
+  const plan = await planOf(code, files, { command: ['a.py', ...words] });
+  const changes = { data: [join(plan.project.root, 'data/in')], without: ['data/new/'] };
+  expect((await runPlanned(plan).advice())?.changes).toEqual(changes);
+});
+
+it('advises no package for a Python that the command names by its path', async () => {
+  expect((await planOf('import numpy', {}, { command: ['/opt/own/bin/python', 'a.py'] })).advice).toEqual([]);
 });

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { adviseOnModule } from '../../src/run/package-advice.ts';
+import { adviseOnImports } from '../../src/run/dependencies/comparison.ts';
 import { Project } from '../../src/run/project.ts';
 import { environmentWith, folderWith, planned, projectWith, WANTED } from './planned.ts';
 
@@ -149,7 +149,7 @@ it.each([
   ['six==1.16', '', /gets six 1.16 \(you have 1.15.0\)/],
   ['six', '', /may get a different version of six/],
   ['pandas==2', 'import six, os\ntry:\n  import rare', /^$/],
-  ['pandas==2', 'from lib import b', /imports rare, .*list these in requirements.txt: rare-tools==1/],
+  ['pandas==2', 'from lib import b', /imports rare, .*active environment has/],
   ['pandas==2', 'def main():\n  import rare', /imports rare, /],
   ['pandas==2', 'def main():\n  if x:\n    import rare', /^$/],
 ])('compares %s and %j with the active environment', async (line, code, pattern) => {
@@ -188,7 +188,7 @@ it.each([
     'lib/b.py mentions .venv/bin',
   ],
   ['make', { Makefile: 'uv sync; uv run a.py' }, false, 'Makefile mentions uv sync'],
-  ['uv run pytest', { 'check_b.py': '.venv/bin/x' }, false, 'check_b.py mentions'],
+  ['uv run pytest', { 'test_b.py': '.venv/bin/x' }, false, 'test_b.py mentions'],
   ['python a.py', { Dockerfile: 'CMD uv run a.py' }, false, ''],
 ])("decides whether uv gets the task's environment for %s in case %#", async (line, files, isGiven, note) => {
   const { redirectsUv, notes } = await planned({ 'pyproject.toml': '', ...files }, { command: line.split(' ') });
@@ -216,7 +216,7 @@ it('names the indexes of a workspace that is not sent', async () => {
 it.each([
   ['sklearn', 'seaborn, yaml', {}, { extra: ['fit'], group: ['plots'], with: ['pyyaml'] }],
   ['rare', 'six', {}, { active: true }],
-  ['rare', 'os', { hasSetup: true }, { with: ['rare-tools'] }],
+  ['rare', 'os', { hasSetup: true }, { with: ['rare-tools==1'] }],
   ['cv2', 'PIL, a, synkti', { with: ['x'] }, { with: ['x', 'opencv-python', 'pillow'] }],
   ['pkg_resources', 'os', {}, { with: ['setuptools<81'] }],
   ['unheard', 'os', {}, null],
@@ -224,7 +224,8 @@ it.each([
 ])('advises on %s before %s', async (module, next, options, expected) => {
   const project = projectWith({ 'pyproject.toml': LISTS, 'a.py': `import ${module}, ${next}` });
   const wanted = { ...WANTED, ...options, interpreter: environmentWith(INSTALLED) };
-  const { changes = null } = await adviseOnModule(project, wanted, module);
+  const { comparison } = await planned(project, wanted);
+  const { changes = null } = (comparison && adviseOnImports(comparison, [module])) ?? {};
   expect(changes).toEqual(expected);
   if (changes !== null) expect((await planned(project, { ...wanted, ...changes })).notes).toBe('');
 });

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import { adviceText } from '../../src/run/correction.ts';
+import { programSources } from '../../src/run/inputs/program-files.ts';
 import { type PackageRequest, planPackages } from '../../src/run/packages.ts';
 import { Project } from '../../src/run/project.ts';
 
@@ -43,10 +44,8 @@ export const WANTED: PackageRequest = {
 export const projectWith = (files: Files): Project => new Project(folderWith({ 'a.py': '', ...files }));
 
 export async function planned(project: Files | Project, wanted: Partial<PackageRequest> = {}) {
-  const packages = await planPackages(project instanceof Project ? project : projectWith(project), {
-    ...WANTED,
-    ...wanted,
-  });
+  const [sent, request] = [project instanceof Project ? project : projectWith(project), { ...WANTED, ...wanted }];
+  const packages = await planPackages(sent, request, programSources(sent, request));
   const notes = packages.advice.map((one) => adviceText(one, true)).join(' ');
   return { ...packages, steps: JSON.parse(packages.files['steps.json'] ?? '{}'), notes };
 }

@@ -165,7 +165,7 @@ it.each([
 
 it.each([
   [{ problem: 'packages', python: '3.9' }, {}, { with: ['conda:python=3.9'] }],
-  [{ problem: 'build' }, {}, { active: true, extra: [], group: [] }],
+  [{ problem: 'build' }, {}, { active: true }],
   [{ problem: 'build' }, { setup: 'true' }, undefined],
   [{ problem: 'index' }, {}, undefined],
 ] as const)('answers the failed installation %j with %j', async (installer, fields, changes) => {

@@ -21,7 +21,7 @@ interface Run {
 async function planIn(root: string, { command = ['a.py'], fields = {}, inside = '.', isLocal = true }: Run = {}) {
   const plan = await planRun({ folder: join(root, inside), command, fields: { ...fields }, isFlags: true });
   const advice = openAdvice([...adviseOnFiles(plan.submission), ...plan.advice], plan, isLocal);
-  const refusals = await findRefusals(advice, plan, isLocal);
+  const refusals = (await findRefusals(advice, plan, isLocal)).filter(({ refusal }) => refusal);
   return { plan, advice, refusals, names: refusals.map(({ refusal }) => refusal?.without) };
 }
 
@@ -59,7 +59,7 @@ it.each([
   [['a.py', '--out', 'results'], {}, []],
   [['wc', 'results'], {}, ['results/']],
   [['make'], { '.gitignore': 'Makefile', Makefile: '' }, ['Makefile']],
-  [['a.py'], { 'a.py': 'imread(p)\ncv2.imread(p)\np = "data"\nout = "results"' }, ['data/']],
+  [['a.py'], { 'a.py': 'import cv2\ncv2.imread(p)\np = "data"\nout = "results"' }, ['data/']],
   [['Rscript', 'a.R'], { 'a.R': 'x["data"]\nwrite.csv(f(x), file.path("results", n))' }, []],
   [['Rscript', 'a.R'], { 'a.R': 'out <- "results"\nlist.files(out)' }, ['results/']],
   [['sh', 'a.sh'], { 'a.sh': '[ -d results ] || mkdir results\ncat data/* > results/r.json' }, ['data/']],

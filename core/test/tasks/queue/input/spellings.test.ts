@@ -10,12 +10,12 @@ import { USER } from '../../worker/samples.ts';
 const submit = (flags: Record<string, unknown>) => readSubmission([], ['true'], { id: 'a', ...flags });
 
 it.each<[string, number, string?]>([
-  ['4G', 4_096, 'a memory of 4G means 4 GiB.'],
+  ['4G', 4_096],
   ['4gb', 4_096, 'a memory of 4gb means 4 GiB.'],
-  ['1.5g', 1_536, 'a memory of 1.5g means 1.5 GiB.'],
-  ['512M', 512, 'a memory of 512M means 512 MiB.'],
-  ['2048K', 2, 'a memory of 2048K means 2048 KiB.'],
-  ['1T', 1_048_576, 'a memory of 1T means 1 TiB.'],
+  ['1.5g', 1_536],
+  ['512M', 512],
+  ['2048K', 2],
+  ['1T', 1_048_576],
   ['16', 16, 'a memory of 16 means 16 MiB. For 16 GiB, write 16GiB.'],
   ['4Gi', 4_096],
   ['4GiB', 4_096],

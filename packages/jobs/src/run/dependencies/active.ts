@@ -23,6 +23,8 @@ interface PackageOrigin {
   readonly obstacle?: string;
 }
 
+/** The packages of a Linux distribution are such. */
+export const NOT_FROM_INDEX = 'not from an index';
 const NOT_SENT = 'from a path that is not sent';
 /** Matches the packages that belong to one build of PyTorch. Another build needs other versions of them. */
 const TORCH_BUILD_PACKAGE = /^(nvidia-(?!ml-py)|cuda-(toolkit|bindings)|(pytorch-)?triton($|-))/;
@@ -64,7 +66,7 @@ export function packageOrigin(project: Project, { name, path }: InstalledPackage
   const isFromPip = path.endsWith('.dist-info')
     ? !/^(rpm|debian)$/.test(installer)
     : existsSync(join(path, 'installed-files.txt'));
-  if (!isFromPip) return { obstacle: 'not from an index' };
+  if (!isFromPip) return { obstacle: NOT_FROM_INDEX };
   const record = readJsonFile(path, 'direct_url.json');
   const [url, vcs, commit, inner] = ['url', 'vcs_info.vcs', 'vcs_info.commit_id', 'subdirectory'].map(
     (key) => textsAt(record, key)[0],
@@ -80,16 +82,6 @@ export function packageOrigin(project: Project, { name, path }: InstalledPackage
   return {
     url: `${vcs === undefined ? url : `git+${url}@${commit}`}${inner === undefined ? '' : `#subdirectory=${inner}`}`,
   };
-}
-
-/** True if an installed package came from an index, and is not the user's own copy. */
-export function isFromIndex(project: Project, installed: InstalledPackage | null | undefined): boolean {
-  try {
-    return installed != null && Object.keys(packageOrigin(project, installed)).length === 0;
-  } catch {
-    // Only advice depends on this, so a damaged record must not stop a run.
-    return false;
-  }
 }
 
 /**

@@ -1,28 +1,32 @@
-/** Tells before a node starts how a task's packages will differ from those with which the program runs here. */
+/** Tells how a task's packages differ from those with which the program runs here, and which options close the gap. */
 
-import type { Advice, Changes } from '@synkti/client/terminal';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Advice } from '@synkti/client/terminal';
 import { several } from '@synkti/core/text/format';
 import { textsAt } from '../tables.ts';
-import { isFromIndex } from './active.ts';
+import { NOT_FROM_INDEX, packageOrigin } from './active.ts';
 import { condaName, isForLinux, NOT_ON_PYPI } from './conda.ts';
-import {
-  condaPackagesOf,
-  type Environment,
-  hasOnlySynkti,
-  type InstalledPackage,
-  providerOf,
-  readTextOrEmpty,
-} from './environment.ts';
-import { entryFiles, followImports, modulesNotProvided, optionalImports, thirdPartyImports } from './imports.ts';
+import { condaPackagesOf, type Environment, hasOnlySynkti, providerOf, readTextOrEmpty } from './environment.ts';
+import { type importsOf, modulesNotProvided } from './imports.ts';
 import { requirementFor } from './module-names.ts';
-import { groupsOf, usesPoetry } from './pyproject.ts';
+import { extrasOf, groupsOf, usesPoetry } from './pyproject.ts';
 import { isSynktiPackage } from './requirements.ts';
-import type { ExtrasAndGroups, PackageRequest, PackageSource } from './source.ts';
+import type { PackageRequest, PackageSource } from './source.ts';
 import type { ChosenSource } from './sources.ts';
 import { packageName, parseRequirement, publicVersion } from './versions.ts';
 
+export interface Comparison extends ChosenSource {
+  readonly request: PackageRequest;
+  /** The names of the packages that options add. */
+  readonly added: readonly string[];
+  /** The packages of a plain run. */
+  readonly environment: Environment | null;
+  readonly imports: ReturnType<typeof importsOf>;
+}
+
 /** Returns the changes that give a task the active environment, which takes the place of extras and groups. */
-export const changesForActive = ({ extra, group }: ExtrasAndGroups): Changes => ({
+export const changesForActive = ({ extra, group }: PackageRequest) => ({
   active: true,
   ...(extra.length > 0 && { extra: [] }),
   ...(group.length > 0 && { group: [] }),
@@ -32,7 +36,7 @@ export const changesForActive = ({ extra, group }: ExtrasAndGroups): Changes => 
  * Returns the requirements and locked packages that a source may install. If only a build tells them, as with a
  * setup.py, each word of its files counts as one.
  */
-export function listedPackages({ folder, source }: ChosenSource): string[] {
+function listedPackages({ folder, source }: ChosenSource): string[] {
   const paths = folder.project.scan.files.map(({ path }) => path);
   const files = source?.isDynamic
     ? paths.filter((path) => /(setup\.(py|cfg)|pyproject\.toml|req.*\.(txt|in))$/.test(path))
@@ -41,29 +45,18 @@ export function listedPackages({ folder, source }: ChosenSource): string[] {
   return [...(source?.direct ?? []), ...(source?.locked?.keys() ?? []), ...words];
 }
 
-export const pinOf = ({ name, version }: InstalledPackage): string =>
-  version ? `${name}==${publicVersion(version)}` : name;
+/** Returns those of the modules that the task's packages do not seem to give. */
+export const unlisted = (all: Comparison, modules: readonly string[]): string[] =>
+  modulesNotProvided([...listedPackages(all), ...all.added], modules, all.environment);
 
 /**
  * What the user's environment has of a project's needs: all that is listed or imported, only what the program imports, or
  * not even that. With less than all, `--active` could break a run that works.
  */
-export type ActiveFit = 'all' | 'imports' | 'none';
-
-export function activeFit(
-  { folder, source }: ChosenSource,
-  request: PackageRequest,
-  environment: Environment | null,
-): ActiveFit {
+export function fitOf({ folder, source, request, environment, imports }: Comparison): 'all' | 'imports' | 'none' {
   if (environment === null || hasOnlySynkti(environment)) return 'none';
-  const { unsent } = followImports(folder.project, entryFiles(folder.project, request));
-  const imports = thirdPartyImports(folder.project, entryFiles(folder.project, request)).filter((one) =>
-    unsent.includes(one),
-  );
-  const isMissing = (module: string): boolean => providerOf(environment, module) === undefined;
-  if (imports.some(isMissing)) return 'none';
-  // The others are the user's modules above the folder. Nothing has read what they import.
-  if (unsent.some((one) => !imports.includes(one) && isMissing(one))) return 'imports';
+  if (imports.first.some((module) => providerOf(environment, module) === undefined)) return 'none';
+  if (environment.prefix === '' || request.active || request.hasSetup || request.requirements) return 'imports';
   // Lock files add the groups for development unasked, and a marker can exclude this machine.
   const optional = [...groupsOf(folder.pyproject, usesPoetry(folder))]
     .flatMap(([name, list]) => (request.group.map(packageName).includes(name) ? [] : list))
@@ -82,71 +75,82 @@ export function activeFit(
 const isOnlyOfConda = (source: PackageSource | null, name: string): boolean =>
   NOT_ON_PYPI.test(name) && source?.steps.conda?.packages.map(condaName).includes(name) === true;
 
-/**
- * Returns advice on the imported modules that the task may lack, and on versions that differ from those of the user's
- * environment.
- * @param added the names of the packages that options add
- * @throws UserError
- */
-export function compareWithEnvironment(
-  chosen: ChosenSource,
-  request: PackageRequest,
-  added: readonly string[],
-  { environment, fit }: { readonly environment: Environment | null; readonly fit: ActiveFit },
-): Advice[] {
-  const { source, folder } = chosen;
-  const imports = thirdPartyImports(folder.project, entryFiles(folder.project, request));
-  const listed = [...listedPackages(chosen), ...added];
-  const missingModules = modulesNotProvided(listed, imports, environment);
-  const installed = (modules: readonly string[]) => [
-    ...new Set(modules.flatMap((one) => (environment && providerOf(environment, one)) ?? [])),
-  ];
-  const problem = (modules: readonly string[]): string =>
-    `${request.script ?? 'the program'} imports ${several(modules)}, which ${source === null ? 'no uploaded dependency file lists' : `the task may not get from ${source.name}`}.`;
-  const isInstalled = (module: string): boolean => installed([module]).length > 0;
-  const guarded = optionalImports(folder.project, entryFiles(folder.project, request)).filter(isInstalled);
-  const optional = modulesNotProvided(listed, guarded, environment).filter((one) => !imports.includes(one));
-  const found = [...missingModules.filter(isInstalled), ...optional];
-  const advice: Advice[] = [];
-  if (found.length > 0 && fit === 'all') {
-    // A task fails without any other module, which needs no refusal.
-    const refusal = optional.length > 0 ? { without: 'optional-imports', isNoInput: true } : undefined;
-    const goesOn = refusal === undefined ? '' : ` The program would go on without ${several(optional)}.`;
-    const text = `${problem(found)}${goesOn} Your active environment has what is missing.`;
-    // The public package of the same name must not take the place of the user's own copy.
-    const pins = installed(found)
-      .filter((one) => isFromIndex(folder.project, one))
-      .map(pinOf);
-    const listing = pins.length > 0 && listingAdvice(source, pins);
-    advice.push({ text, ...listing, refusal, remedy: 'active-for-imports', changes: changesForActive(request) });
-  } else if (missingModules.length > 0 && listed.length === 0) {
-    // Only an environment with all listed packages tells what these bring along, so this needs an empty list.
-    const names = missingModules.flatMap((module) => requirementFor(module) ?? []);
-    const file = source?.name.replace(/(uv|poetry)\.lock$/, 'pyproject.toml') ?? 'requirements.txt';
-    const note = {
-      text: problem(missingModules),
-      fix: `List its packages in ${file}, or activate an environment in which it runs.`,
-    };
-    const changes = { with: [...new Set([...request.with, ...names])] };
-    advice.push(names.length < missingModules.length ? note : { ...note, remedy: 'add-imports', changes });
-  }
-  if (source === null || environment === null || fit === 'none') return advice;
-  const buildPackages = source.isDynamic ? installed(imports.filter((one) => !missingModules.includes(one))) : [];
-  const direct = [...source.direct, ...buildPackages.map(({ name }) => name)];
-  const other = versionAdvice(source, direct, added, environment, fit === 'all');
-  if (other === null) return advice;
-  return [
-    ...advice,
-    fit === 'all' ? { ...other, remedy: 'active-for-versions', changes: changesForActive(request) } : other,
-  ];
+/** True if a plain run has a module from an index, so that it is not the user's own copy. */
+export function isReleased(all: Comparison | undefined, module: string): boolean {
+  const installed = all?.environment && providerOf(all.environment, module.replace(/\..*/, ''));
+  return !!installed && !existsSync(join(installed.path, 'direct_url.json')) && !installed.path.endsWith('.egg-link');
 }
 
-/** Says how to add these requirements to the project's dependency file. */
-function listingAdvice(source: PackageSource | null, pins: readonly string[]): Pick<Advice, 'fix' | 'commands'> {
-  const start = 'To run without that environment,';
-  const tool = /(uv|poetry)\.lock$/.exec(source?.name ?? '')?.[1];
-  if (tool !== undefined) return { fix: `${start} run:`, commands: [[tool, 'add', ...pins]] };
-  return { fix: `${start} list these in ${source?.name ?? 'a new requirements.txt'}: ${pins.join(', ')}.` };
+/** Returns the value of `--with` that gives a module. A guessed name could be a stranger's package. */
+function requirementOf({ folder, environment }: Comparison, module: string, pins: boolean): string | undefined {
+  const installed = environment && providerOf(environment, module);
+  // The current setuptools lacks this module.
+  if (!installed || module === 'pkg_resources') return requirementFor(module);
+  const { url, path, obstacle } = packageOrigin(folder.project, installed);
+  // The public package of the same name must not take the place of the user's own copy.
+  if (obstacle !== undefined) return obstacle === NOT_FROM_INDEX ? requirementFor(module) : undefined;
+  const version = pins && installed.version ? `==${publicVersion(installed.version)}` : '';
+  return url ?? (path === undefined ? installed.name + version : `./${folder.project.fromDirectory(path)}`);
+}
+
+/**
+ * Returns the options that give the task the modules which it lacks: those that the program needs, and those that it may
+ * import and that a plain run has.
+ * @param missed the modules whose import has failed in the task
+ * @throws UserError
+ */
+export function adviseOnImports(all: Comparison, missed: readonly string[] = []): Advice | undefined {
+  const { folder, source, request, environment, imports } = all;
+  const fit = fitOf(all);
+  const isInstalled = (module: string): boolean =>
+    environment !== null && providerOf(environment, module) !== undefined;
+  const wanted = imports.all.filter((one) => isInstalled(one) || (fit === 'none' && imports.needed.includes(one)));
+  const modules = [...new Set([...missed, ...(request.hasSetup ? [] : unlisted(all, wanted))])];
+  if (modules.length === 0) return undefined;
+  const cause = source === null ? 'no uploaded dependency file lists' : `the task may not get from ${source.name}`;
+  const text = `${request.script ?? 'the program'} imports ${several(modules)}, which ${request.hasSetup ? 'your setup does not install' : cause}.`;
+  if (fit === 'all' && modules.every(isInstalled)) {
+    const fix = 'Your active environment has what is missing.';
+    return { text, fix, remedy: 'active-for-imports', changes: changesForActive(request) };
+  }
+  const takesLists = !request.active && !request.hasSetup && source?.script === undefined;
+  const lists = [
+    ...[...extrasOf(folder.pyproject)].map((one) => ['extra', ...one] as const),
+    ...[...groupsOf(folder.pyproject, usesPoetry(folder))].map((one) => ['group', ...one] as const),
+  ].sort(([, , a], [, , b]) => a.length - b.length);
+  const changes: Partial<Record<'extra' | 'group' | 'with', string[]>> = {};
+  const unknown: string[] = [];
+  for (const module of modules) {
+    const list = lists.find(([, , one]) => takesLists && modulesNotProvided(one, [module], environment).length === 0);
+    const [key, value] = list ?? ['with', requirementOf(all, module, fit !== 'none')];
+    if (value === undefined || request[key].includes(value)) unknown.push(module);
+    else changes[key] = [...new Set([...(changes[key] ?? request[key]), value])];
+  }
+  const fix =
+    unknown.length === 0 ? undefined : `Name a package for ${several(unknown)} that a node can install, with --with.`;
+  return unknown.includes(modules[0] ?? '') ? { text, fix } : { text, fix, remedy: 'add-imports', changes };
+}
+
+/** Returns advice on the modules that the task will lack, and on versions that differ from the active ones. @throws UserError */
+export function compareWithEnvironment(all: Comparison): Advice[] {
+  const { source, request, environment, imports, added } = all;
+  const [fit, missing] = [fitOf(all), unlisted(all, imports.needed)];
+  const installedOf = (module: string) => (environment && providerOf(environment, module)) ?? [];
+  // Only an environment with all listed packages tells what these bring along.
+  const isCertain =
+    fit === 'all' ? missing.flatMap(installedOf).length > 0 : listedPackages(all).length + added.length === 0;
+  const advice = (isCertain && missing.length > 0 && adviseOnImports(all)) || [];
+  if (source === null || !environment?.prefix || fit === 'none') return [advice].flat();
+  const built = source.isDynamic ? imports.needed.filter((one) => !missing.includes(one)).flatMap(installedOf) : [];
+  const other = versionAdvice(
+    source,
+    [...source.direct, ...built.map(({ name }) => name)],
+    added,
+    environment,
+    fit === 'all',
+  );
+  const fix = fit === 'all' && ({ remedy: 'active-for-versions', changes: changesForActive(request) } as const);
+  return [advice, other === null ? [] : fix ? { ...other, ...fix } : other].flat();
 }
 
 const withoutTrailingZeros = (version: string): string => publicVersion(version).replace(/(\.0+)+$/, '');

@@ -83,8 +83,6 @@ function fromCondaSpecs(
   };
   const pipSource = fromRequirements(folder, selected, file, kept(lines).map(adaptExportedLine).join('\n'));
   const conda = { ...condaStep(channels, kept(specs)), isExport };
-  if (!channels.includes('conda-forge'))
-    advice.push({ text: `conda-forge is used instead of the channel "defaults" for ${pipSource.name}.` });
   return {
     ...pipSource,
     steps: { ...pipSource.steps, conda },

@@ -4,7 +4,7 @@
  */
 
 import { spawnSync } from 'node:child_process';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, globSync, readdirSync, readFileSync } from 'node:fs';
 import { delimiter, dirname, isAbsolute, join } from 'node:path';
 import { isSynktiPackage } from './requirements.ts';
 import { packageName } from './versions.ts';
@@ -17,10 +17,13 @@ export interface InstalledPackage {
 }
 
 export interface Environment {
+  /** This is empty unless the environment is active. */
   readonly prefix: string;
   /** The first two numbers of its Python. A conda environment can lack one. */
   readonly python: string | undefined;
   readonly packages: ReadonlyMap<string, InstalledPackage>;
+  /** The names of its top-level modules. */
+  readonly modules: readonly string[];
 }
 
 const PRINT_VERSION_AND_PATH = 'import sys; print("\\n".join(["", "python %d.%d" % sys.version_info[:2]] + sys.path))';
@@ -59,22 +62,43 @@ export function activeEnvironment(interpreter: string | undefined): Environment 
   const prefix = findPrefix(interpreter);
   if (prefix === undefined) return null;
   const program = ['bin/python', 'Scripts/python.exe', 'python.exe'].map((path) => join(prefix, path)).find(existsSync);
+  const environment = askPython(prefix, program);
+  return environment.python === undefined && !existsSync(join(prefix, 'conda-meta')) ? null : environment;
+}
+
+/**
+ * Lists the packages of a plain run without an active environment: those of the project's `.venv`, which uv uses, or else
+ * those of the Python on the PATH. It starts no program of the project, which can come from a stranger.
+ */
+export function inactiveEnvironment(root: string, interpreter: string | undefined): Environment {
+  const sites = globSync('.venv/lib/*/site-packages', { cwd: root }).map((path) => join(root, path));
+  if (interpreter !== undefined) return askPython('', interpreter);
+  if (sites.length > 0) return readSites('', undefined, sites);
+  const first = askPython('', 'python');
+  return first.python === undefined ? askPython('', 'python3') : first;
+}
+
+function askPython(prefix: string, program: string | undefined): Environment {
   const stdout =
     program && spawnSync(program, ['-E', '-c', PRINT_VERSION_AND_PATH], { encoding: 'utf8', timeout: 30_000 }).stdout;
-  const python = /^python (\d+\.\d+)/m.exec(stdout ?? '')?.[1];
-  if (python === undefined && !existsSync(join(prefix, 'conda-meta'))) return null;
-  const packages = new Map<string, InstalledPackage>();
-  for (const site of (stdout ?? '')
-    .split(/\r?\n/)
-    .filter((path) => /(site|dist)-packages$/.test(path) && existsSync(path))) {
+  const sites = stdout?.match(/^.*(site|dist)-packages$/gm) ?? [];
+  return readSites(prefix, /^python (\d+\.\d+)/m.exec(stdout ?? '')?.[1], sites.filter(existsSync));
+}
+
+function readSites(prefix: string, python: string | undefined, sites: readonly string[]): Environment {
+  const [packages, modules] = [new Map<string, InstalledPackage>(), new Set<string>()];
+  for (const site of sites) {
     for (const entry of readdirSync(site).sort()) {
       const [, written, version = ''] =
         /^(\w.*?)(?:-(\d[^-]*)(?:-py\d.*)?)?\.(?:dist-info|egg-info|egg-link|egg)$/.exec(entry) ?? [];
       const name = packageName(written ?? '');
       if (name !== '' && !packages.has(name)) packages.set(name, { name, version, path: join(site, entry) });
+      // An editable package has only its metadata here.
+      const module = written?.replaceAll('-', '_') ?? /^[a-z]\w*(?=$|\.py$|\..*(so|pyd)$)/i.exec(entry)?.[0];
+      if (module !== undefined) modules.add(module);
     }
   }
-  return { prefix, python, packages };
+  return { prefix, python, packages, modules: [...modules] };
 }
 
 function providesModule({ path }: InstalledPackage, module: string): boolean {
@@ -85,6 +109,12 @@ function providesModule({ path }: InstalledPackage, module: string): boolean {
 /** Returns the installed package that provides a top-level module. A package with the module's name wins. */
 export const providerOf = ({ packages }: Environment, module: string): InstalledPackage | undefined =>
   packages.get(packageName(module)) ?? [...packages.values()].find((one) => providesModule(one, module));
+
+/** False if the package of a module is known to have nothing but Python code. */
+export function hasNativeCode(environment: Environment | null | undefined, module: string): boolean {
+  const path = environment && providerOf(environment, module)?.path;
+  return !path || /^$|\.(so|dylib|pyd|dll|jar)\b/.test(readTextOrEmpty(path, 'RECORD'));
+}
 
 /** Returns the names of these requirements, and of all that their installed versions need. */
 export function withDependencies(environment: Environment | null, requirements: readonly string[]): Set<string> {

@@ -11,7 +11,7 @@ import { outerFolders } from '../surroundings.ts';
 import { valueAt } from '../tables.ts';
 import { fromConda, fromCondaList, isCondaList } from './conda.ts';
 import { readTextOrEmpty } from './environment.ts';
-import { entryFiles, modulesNotProvided, thirdPartyImports } from './imports.ts';
+import { modulesNotProvided } from './imports.ts';
 import { fromPoetryLock, fromPylock } from './locks.ts';
 import {
   fromPackage,
@@ -119,13 +119,16 @@ export async function findSource(
   return { folder: root, source: inline };
 }
 
-/** Advises on the packages that a file beside the script lists, if the task gets those of another file. */
+/**
+ * Advises on the packages that a file beside the script lists, if the task gets those of another file.
+ * @param missing the modules that the program needs, and that this other file does not give
+ */
 export async function besideScriptAdvice(
-  chosen: ChosenSource,
+  { folder, source }: ChosenSource,
   request: PackageRequest,
-  listed: readonly string[],
+  missing: readonly string[],
 ): Promise<Advice[]> {
-  const { folder, source } = chosen;
+  const listed = [...(source?.direct ?? []), ...(source?.locked?.keys() ?? []), ...request.with];
   const { project } = folder;
   const path = posix.dirname(request.script ?? '.');
   if (source === null || source.script !== undefined || isAtOrBelow(folder.path, path) || path === '.') return [];
@@ -135,7 +138,6 @@ export async function besideScriptAdvice(
   const lacking = other?.direct.filter((one) => isOpen(one) && /^\w[^@/]*$/.test(one)) ?? [];
   if (other === null || lacking.length === 0) return [];
   const text = `${other.name} lists ${several(lacking)}, but the task gets its packages from ${source.name}.`;
-  const missing = modulesNotProvided(listed, thirdPartyImports(project, entryFiles(project, request)), null);
   const isImported = modulesNotProvided(lacking, missing, null).length < missing.length;
   const refusal = isImported ? { without: project.fromDirectory(other.name), isNoInput: true } : undefined;
   if (other.steps.conda !== undefined)

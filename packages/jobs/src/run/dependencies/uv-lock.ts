@@ -66,19 +66,6 @@ function reachableEntries(entries: readonly unknown[], own: unknown, { extra, gr
   return entries.filter((entry) => reached.has(entry));
 }
 
-/** Returns the member of a workspace that needs one of these packages, if the root of the workspace does not. */
-export function memberThatNeeds(folder: ProjectFolder, names: readonly string[]): string | undefined {
-  if (!folder.has('uv.lock')) return undefined;
-  const lock = readToml(folder, 'uv.lock');
-  const entries = listAt(lock, 'package');
-  const needs = (member: string): boolean =>
-    reachableEntries(entries, { name: member }, { extra: [], group: [] }).some((one) =>
-      names.includes(lockEntryName(one)),
-    );
-  const root = lockEntryName(folder.pyproject.project);
-  return root === '' || needs(root) ? undefined : textsAt(lock, 'manifest.members').find(needs);
-}
-
 /** Returns the declared groups that uv installs by default: those of `tool.uv.default-groups`, or else `dev`. */
 function defaultGroups(pyproject: Table): string[] {
   const named = valueAt(pyproject, 'tool.uv.default-groups') ?? ['dev'];

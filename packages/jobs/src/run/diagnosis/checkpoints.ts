@@ -4,18 +4,12 @@ import { firstEntries } from '@synkti/client/terminal';
 import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
 import { PRIVATE_CHECKPOINT } from '@synkti/core/tasks/queue/files/run-layout';
 import { checkpointPathOf } from '@synkti/core/tasks/queue/files/task-folders';
-import type { Project } from '../project.ts';
 import type { PreflightCheck } from './rule.ts';
 
-const CHECKPOINT_MODULE =
+export const CHECKPOINT_MODULE =
   /\bsynkti\.checkpoint\b|\bfrom\s+synkti\s+import\s+(\([^)]{0,500}|.{0,200})\bcheckpoint\b|\bimport\s+synkti\s+as\s+(\w+)\b[\s\S]*\b\2\.checkpoint\b/;
 
-/** Returns a pattern that matches this variable, or `synkti.checkpoint`, which reads it. */
-const usePattern = (variable: string): RegExp => new RegExp(`${variable}|${CHECKPOINT_MODULE.source}`);
-
-/** True if one of the texts, or any code of the project, mentions this variable or uses `synkti.checkpoint`. */
-const projectUsesCheckpoints = (project: Project, texts: readonly string[], variable: string): boolean =>
-  usePattern(variable).test(texts.join(' ')) || project.findInCode(usePattern(variable)) !== undefined;
+const MARKS_SAVES = new RegExp(`SYNKTI_CHECKPOINT_MARKER|${CHECKPOINT_MODULE.source}`);
 
 /**
  * Warns if no code marks the checkpoints as complete, because after a failure it is too late to learn of the marker. It
@@ -27,7 +21,7 @@ export const checkUnmarkedSaves: PreflightCheck = ({ project, task, command, dra
     return null;
   // An Executor adds the code that marks its saves.
   const texts = [...command, ...Object.values(draft.request.files ?? {}).map(String)];
-  if (projectUsesCheckpoints(project, texts, 'SYNKTI_CHECKPOINT_MARKER')) return null;
+  if (MARKS_SAVES.test(texts.join(' ')) || project.findInCode(MARKS_SAVES) !== undefined) return null;
   return {
     text: 'your code does not seem to mark its checkpoints as complete, so --continue may miss the latest ones after a failure.',
     fix: 'See docs/checkpoints.md.',

@@ -27,16 +27,8 @@ function suggestRepository({ project, wanted }: RunFacts): Suggestion | null {
 
 /** Warns if the program seems to use Git, but the task gets no repository. */
 export const checkUnsentRepository: PreflightCheck = (planned) => {
-  const { command, code } = planned;
-  const sources = code.filter(
-    ({ path }) => /\.(py|ipynb|sh|r)$/i.test(path) || (command[0] === 'make' && path === 'Makefile'),
-  );
   const suggestion = suggestRepository(planned);
-  if (
-    suggestion === null ||
-    ![command.join(' '), ...sources.map(({ text }) => text)].some((text) => USES_GIT.test(text))
-  )
-    return null;
+  if (suggestion === null || !planned.sources.some(({ text }) => USES_GIT.test(text))) return null;
   return {
     text: 'the task has no Git repository, but the program may read or record its commit.',
     ...suggestion,
@@ -50,36 +42,17 @@ export const explainMissingRepository: FailureRule = (failure) => {
   return suggestion && { text: 'The task has no Git repository.', ...suggestion };
 };
 
-/** Returns the submodules that were never initialized, and that one of the texts names. */
-const emptySubmodules = ({ project }: RunFacts, texts: readonly string[]): string[] =>
-  project.emptySubmodules().filter((path) => texts.some((text) => text.includes(basename(path))));
-
-const INIT_SUBMODULES: Suggestion = {
-  remedy: 'fetch-submodules',
-  commands: [['git', 'submodule', 'update', '--init']],
-};
-
 /** Warns about submodules that were never initialized, if the command or its code mentions them. */
-export const checkEmptySubmodules: PreflightCheck = (planned) => {
-  const texts = planned.code.flatMap(({ path, text }) => (path.startsWith('.') ? [] : text));
-  const paths = emptySubmodules(planned, [planned.command.join(' '), ...texts]);
+export const checkEmptySubmodules: PreflightCheck = ({ project, sources }) => {
+  const paths = project.emptySubmodules().filter((path) => sources.some(({ text }) => text.includes(basename(path))));
   if (paths.length === 0) return null;
   return {
     text: `these submodules are empty: ${several(paths)}.`,
     fix: 'To fetch them:',
-    ...INIT_SUBMODULES,
+    remedy: 'fetch-submodules',
+    commands: [['git', 'submodule', 'update', '--init']],
+    isRepeated: true,
   };
-};
-
-/** Explains a missing file or module whose error mentions a submodule that was never initialized. */
-export const explainEmptySubmodule: FailureRule = (failure) => {
-  const [path] = emptySubmodules(
-    failure,
-    failure.tail.match(/.*(no such|not found|no module|cannot import).*/gi) ?? [],
-  );
-  return path === undefined
-    ? null
-    : { text: `${path} is an empty submodule.`, fix: 'To fetch it:', ...INIT_SUBMODULES };
 };
 
 /**

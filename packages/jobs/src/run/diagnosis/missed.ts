@@ -1,32 +1,13 @@
-/** Advice from what a task has observed: the input that it has missed, and the variables that its libraries have read. */
-import { resolve } from 'node:path';
 import { type Advice, joinChanges } from '@synkti/client/terminal';
 import { several } from '@synkti/core/text/format';
-import { formatChanges } from '../correction.ts';
-import { observedRefusal, possibleRefusals } from '../inputs/left-out.ts';
-import { likelyChanges, refusalsText } from '../refusals.ts';
-import { adviseOnPath } from './paths.ts';
+import { observedRefusal } from '../inputs/left-out.ts';
+import { adviseOnModule } from './modules.ts';
 import type { FailedRun, PreflightCheck } from './rule.ts';
 
-/** Explains why the task has stopped itself, and adds what the program may miss next. */
+/** Explains why the task has stopped itself. */
 export function explainMiss(failure: FailedRun): Advice | null {
-  const { leftOut, tail, project, wanted } = failure;
-  let miss = observedRefusal(leftOut, tail);
-  if (miss?.refusal === undefined) return null;
-  const { without } = miss.refusal;
-  // The wider project can ignore the path.
-  const data =
-    miss.changes?.project && adviseOnPath(failure, resolve(project.root, project.directory, without))?.changes?.data;
-  if (miss.remedy && data) miss = { ...miss, changes: { ...miss.changes, data } };
-  const all = [miss, ...possibleRefusals(leftOut, without).filter(({ refusal }) => refusal?.without !== without)];
-  const text = refusalsText(
-    all,
-    failure,
-    (changes) => formatChanges(changes, wanted.isFlags),
-    'The task missed an input.',
-  );
-  const changes = likelyChanges(all, failure);
-  return changes ? { text: `${text}\n`, remedy: 'answer-miss', changes } : { text };
+  const module = /^The task stopped, because .+? imports (\w+), which your/m.exec(failure.tail)?.[1];
+  return module ? adviseOnModule(failure, module) : (observedRefusal(failure.leftOut, failure.tail) ?? null);
 }
 
 /** Offers the variables of the shell that a library has read in vain, or that the error names. */
@@ -54,11 +35,11 @@ export function explainUnsetVariable({ leftOut, tail, findings }: FailedRun): Ad
 const NATIVE_VARIABLE =
   /^(XLA_FLAGS|CUBLAS_WORKSPACE_CONFIG|NVIDIA_TF32_OVERRIDE|MKL_CBWR|TF_(DETERMINISTIC|ENABLE)_\w+)$/;
 
-export const checkNativeVariables: PreflightCheck = ({ leftOut, code }) => {
+export const checkNativeVariables: PreflightCheck = ({ leftOut, sources }) => {
   const env = leftOut.flatMap(({ without, reader }) =>
     reader === undefined && NATIVE_VARIABLE.test(without) ? without : [],
   );
-  if (env.length === 0 || !code.some(({ text }) => /torch|tensorflow|keras|jax|numpy/.test(text))) return null;
+  if (env.length === 0 || !sources.some(({ text }) => /torch|tensorflow|keras|jax|numpy/.test(text))) return null;
   const text = `your shell sets ${several(env)}, which can change results, and is not passed to the task.`;
   return { text, remedy: 'pass-native-variables', changes: { env }, isRepeated: true };
 };

@@ -7,15 +7,16 @@ import { ancestorsOf } from '@synkti/core/tasks/continuation/edits';
 import { isLocalPath } from '@synkti/core/tasks/queue/data/data-urls';
 import { BOUNDS } from '@synkti/core/tasks/queue/fields';
 import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
-import { checkpointPathOf } from '@synkti/core/tasks/queue/files/task-folders';
 import { hasPrivateName } from '@synkti/core/text/credentials';
-import { selectData } from '../../tasks/data/data-files.ts';
+import { several } from '@synkti/core/text/format';
 import { pathIn } from '../../tasks/data/local-data.ts';
 import { groupFinder } from '../../tasks/upload/input-advice.ts';
-import { isSent, shownPath } from '../../tasks/upload/scan.ts';
-import { Project } from '../project.ts';
-import { outerFolderContaining } from '../surroundings.ts';
-import type { FailedRun, FailureRule, RunFacts } from './rule.ts';
+import { shownPath } from '../../tasks/upload/scan.ts';
+import { isPython } from '../inputs/code-text.ts';
+import { observesPython } from '../inputs/mentions.ts';
+import { CAUSES, isSafeToSend, refusalInside, refusalOutside } from '../inputs/missed-files.ts';
+import { isWaived } from '../waivers.ts';
+import type { FailedRun, FailureRule, PreflightCheck, RunFacts } from './rule.ts';
 
 const MISSING_FILE =
   /no such file|not ?found|not exist|n't exist|non-existent|missing|cannot (open|find|create)|can't open|could ?n.t (find|open|read)|(unable|failed) to (open|find|load)|no rule to make|permission denied/i;
@@ -52,62 +53,18 @@ function pathsInErrors({ project, tail, wanted: { script = '' } }: FailedRun, er
 const localDataPaths = ({ project, data }: RunFacts): string[] =>
   data.filter(isLocalPath).flatMap((path) => pathIn(project.root, path) ?? []);
 
-/** True if a path can be sent as data, and has no file that looks like a secret. Advice must never send one. */
-function isSafeToSend(source: string): boolean {
-  try {
-    return selectData(source).sensitive.length === 0;
-  } catch {
-    return false;
-  }
-}
-
-/**
- * Returns the run's `data` with these paths added, in place of the entries that lie inside them. It skips a path that
- * may hold a secret, and returns null if none is left to add.
- */
-export function dataWithPaths(
-  { project: { root }, data }: Pick<RunFacts, 'project' | 'data'>,
-  paths: readonly string[],
-): string[] | null {
-  const sources = [...new Set(paths.map((path) => resolve(root, path)))];
-  const added = sources.filter(
-    (one) => !sources.some((top) => top !== one && isAtOrBelow(one, top)) && isSafeToSend(one),
-  );
-  const others = data.filter((one) => !isLocalPath(one) || !added.some((top) => isAtOrBelow(resolve(one), top)));
-  return added.length === 0 ? null : [...others, ...added].slice(0, BOUNDS.data);
-}
-
 /** Says why a file or folder of this machine was not sent, and how to send it. Returns null if the task has it. */
 export function adviseOnPath(failure: FailedRun, source: string): Advice | null {
-  const { project, task } = failure;
-  const path = relative(project.root, source) || '.';
-  const shown = relative(join(project.root, project.directory), source);
-  if (isAtOrBelow(path, '..')) {
-    const wider = outerFolderContaining(project, source);
-    const text = `${shown} lies outside the folder that was sent.`;
-    if (wider === undefined) return { text: `${text} Move it there, or link to it and name the link with --data.` };
-    const inWider = { ...failure, project: new Project(wider, undefined, join(project.root, project.directory)) };
-    const data = adviseOnPath(inWider, source)?.changes?.data;
-    return { text, remedy: 'send-missing-above', changes: { project: wider, ...(data && { data }) } };
-  }
+  const { project } = failure;
+  const path = relative(project.root, source);
+  if (isAtOrBelow(path, '..'))
+    return refusalOutside(project, relative(join(project.root, project.directory), source), source, 'the program uses');
   if (project.has(path) || localDataPaths(failure).some((dataPath) => isAtOrBelow(path, dataPath))) return null;
   const entry = project.scan.entries.findLast((one) => isAtOrBelow(path, one.path));
   if (entry?.reason === 'folder-link') return adviseOnPath(failure, realpathSync(source));
-  if (entry?.reason === 'git-link')
-    return { text: `${shown} was not sent, because it links into .git. Replace the link with a copy.` };
-  if (path === '.' || (entry?.path === path && (isSent(entry) || entry.reason === 'ignored-empty'))) return null;
-  const omitted = entry && ['git-rule', 'personal', 'link'].includes(entry.reason) ? shownPath(entry) : undefined;
-  if (omitted === undefined || hasPrivateName(path) || isAtOrBelow(path, checkpointPathOf(task) ?? '.')) {
-    return {
-      text: `${shown} was not sent. To send it, add the line !/${path} to .synktiignore, and remove any line that excludes it there. Everyone who submits tasks can then read it.`,
-    };
-  }
-  const text = `${shown} was not sent, because ${entry?.reason === 'link' ? 'it lies behind a link' : 'Git ignores it'}.`;
-  const first = [groupFinder(project.scan)(omitted), path].find((one) => isSafeToSend(join(project.root, one)));
-  const data = first && dataWithPaths(failure, [first]);
-  return data
-    ? { text, remedy: 'send-missing-input', changes: { data } }
-    : { text: `${text} To send it, add the line !/${omitted} to .synktiignore.` };
+  if (entry === undefined || !(entry.reason in CAUSES)) return null;
+  const group = hasPrivateName(path) ? path : groupFinder(project.scan)(shownPath(entry));
+  return refusalInside(failure, group, entry, 'the program uses');
 }
 
 /** Explains an error about a file or a folder that this machine has, but that was not sent. */
@@ -155,3 +112,40 @@ const safeSiblings = (path: string): string[] =>
   readdirSync(dirname(path))
     .flatMap((name) => (name === basename(path) || name.startsWith('.') ? [] : join(dirname(path), name)))
     .filter(isSafeToSend);
+
+/**
+ * Warns about files that contain the project's absolute path. Programs such as MLflow store the absolute path of their
+ * folder at their first run.
+ */
+export const checkStoredPaths: PreflightCheck = ({ project, command }) => {
+  const own = Buffer.from(project.root)
+    .toString('latin1')
+    .replace(/[^\w/]/g, '\\$&');
+  const named = new RegExp(`(?<![\\w.-])${own}(?![\\w.-])`);
+  const texts = [
+    { path: 'the command', text: command.join(' ') },
+    ...project.code(project.scan.files, /\.(md|rst|html|log|out|pyc|so|o|ipynb)$/i),
+  ];
+  const paths = texts.flatMap(({ path, text }) => (named.test(text) ? path : []));
+  if (paths.length === 0) return null;
+  return {
+    text: `the absolute path ${project.root} appears in ${several(paths, 3)}. That folder does not exist on a node in AWS, and files that a local task writes there are not collected as results.`,
+    fix: 'Use a relative path. If an earlier run wrote these files, add them to .synktiignore.',
+    isRepeated: true,
+  };
+};
+
+/** Names the files that are not sent because they can hold credentials, unless the task will observe a use of them. */
+export const checkUnsentCredentials: PreflightCheck = ({ project: { scan }, wanted, sources, draft, command }) => {
+  const paths = scan
+    .withReason('credentials', 'git-rule')
+    .flatMap((one) => (one.reason === 'credentials' || hasPrivateName(one.path) ? shownPath(one) : []))
+    .filter((path) => !isWaived([...draft.inputs.dataPlaces, ...wanted.without], path));
+  const isObserved = observesPython(draft) && (sources.some(isPython) || /^python/.test(command[0] ?? ''));
+  if (paths.length === 0 || isObserved) return null;
+  return {
+    text: `these files are not sent, because they can hold credentials: ${several(paths, 20)}.`,
+    fix: `To pass a credential, use --secret NAME. To send a file, add a line such as !/${paths[0]} to .synktiignore.`,
+    isRepeated: true,
+  };
+};

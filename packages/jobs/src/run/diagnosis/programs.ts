@@ -1,12 +1,20 @@
 /** Explains a failure for lack of a program, or of a package of R. */
 import { existsSync } from 'node:fs';
-import { join, posix } from 'node:path';
+import { join } from 'node:path';
 import { commandOf } from '@synkti/core/tasks/queue/files/run-layout';
+import { changesForActive } from '../dependencies/comparison.ts';
+import { readTextOrEmpty } from '../dependencies/environment.ts';
 import { listsNodePackage, NODE_PROGRAM, nodeSetup } from '../dependencies/node-modules.ts';
 import { requiredUv } from '../dependencies/uv-config.ts';
-import type { Project } from '../project.ts';
 import { outerFolders } from '../surroundings.ts';
-import { couldUseActive, type FailureRule, lastMatch, type PreflightCheck, takesPackages, USE_ACTIVE } from './rule.ts';
+import {
+  couldUseActive,
+  type FailureRule,
+  lastMatch,
+  type PreflightCheck,
+  type RunFacts,
+  takesPackages,
+} from './rule.ts';
 
 const packagesOfSameName = (names: string, prefix = ''): [string, string][] =>
   names.split(' ').map((name) => [name, prefix + name]);
@@ -52,39 +60,31 @@ const R_PACKAGE_USE =
   /\b(?:library|require)\(\s*["']?([A-Za-z][A-Za-z\d.]+)["']?\s*(?!,\s*character)[,)]|\b([A-Za-z][A-Za-z\d.]+)::/g;
 
 /** Returns R, and the packages that the command's scripts load, as values of `--with`. */
-function rPackages(project: Project, command: readonly string[]): string[] {
-  const scripts = project.search((path, text) =>
-    /\.(r|rmd|qmd)$/i.test(path) ? [{ path, text: text.replace(/#.*/g, '') }] : [],
-  );
-  const texts = new Set([command.join(' ')]);
+function rPackages({ project, sources, wanted }: RunFacts, missed = 'base'): string[] {
   // A command such as make can run any of the scripts.
-  const runsAll = !/^R(script)?$/.test(command[0] ?? '');
-  for (const caller of texts) {
-    for (const { path, text } of scripts) if (runsAll || caller.includes(posix.basename(path))) texts.add(text);
-  }
-  const names = [...texts].flatMap((text) =>
-    [...text.matchAll(R_PACKAGE_USE)].map(([, loaded, named]) => (loaded ?? named ?? '').toLowerCase()),
+  const names = (wanted.command?.[0] === 'Rscript' ? sources : project.code())
+    .filter(({ path }) => /^$|\.(r|rmd|qmd)$/i.test(path))
+    .flatMap(({ text }) =>
+      [...text.replace(/#.*/g, '').matchAll(R_PACKAGE_USE)].map(([, one, other]) => one ?? other ?? ''),
+    );
+  // The project can be an R package itself.
+  const own = /^Package: *(\S+)/m.exec(readTextOrEmpty(project.root, 'DESCRIPTION'))?.[1];
+  const others = [...names, missed].filter((name) => name !== own).map((name) => name.toLowerCase());
+  return ['base', ...new Set(others.filter((name) => !R_BASE_PACKAGES.includes(name)))].map(
+    (name) => `conda:r-${name}`,
   );
-  const others = names.filter((name) => !R_BASE_PACKAGES.includes(name) && name !== ownRPackage(project));
-  return ['base', ...new Set(others)].map((name) => `conda:r-${name}`);
 }
-
-/** Returns the name in the project's DESCRIPTION file, in lower case, if the project is an R package. */
-const ownRPackage = (project: Project): string | undefined =>
-  project.search((path, text) =>
-    path === 'DESCRIPTION' ? (/^Package: *(\S+)/m.exec(text)?.[1]?.toLowerCase() ?? []) : [],
-  )[0];
 
 /** Warns if the command needs R or Rust, but nothing installs it. Such a command can work with `--local`, and then fail in AWS. */
 export const checkUnlistedLanguage: PreflightCheck = (planned) => {
-  const { project, command, wanted, draft } = planned;
+  const { command, wanted, draft } = planned;
   const [isR, isRust] = [command[0] === 'Rscript', /^(cargo|rustc)$/.test(command[0] ?? '')];
   if (!(isR || isRust) || !takesPackages(planned) || draft.packages.isConda) return null;
   return {
     text: `the default nodes in AWS have no ${isR ? 'R' : 'Rust'}.`,
     fix: `An environment.yml can list ${isR ? 'r-base' : 'rust'}, and so can the command.`,
     remedy: 'add-language',
-    changes: { with: [...wanted.with, ...(isR ? rPackages(project, command) : ['conda:rust'])] },
+    changes: { with: [...wanted.with, ...(isR ? rPackages(planned) : ['conda:rust'])] },
     isRepeated: true,
   };
 };
@@ -125,7 +125,8 @@ export const explainMissingProgram: FailureRule = (failure) => {
     [name, `src/${name}`].some((path) => existsSync(join(folder, path, '__init__.py'))),
   );
   if (own !== undefined) {
-    const changes = own !== project.root ? { project: own } : couldUseActive(failure, name) ? USE_ACTIVE : undefined;
+    const changes =
+      own !== project.root ? { project: own } : couldUseActive(failure, name) ? changesForActive(wanted) : undefined;
     const text = `${lacks}, which belongs to your own package in ${own}.`;
     return changes ? { text, remedy: 'own-package', changes } : { text };
   }
@@ -133,11 +134,11 @@ export const explainMissingProgram: FailureRule = (failure) => {
     return {
       text: `${lacks}. Your active environment has ${name}.`,
       remedy: 'active-for-program',
-      changes: USE_ACTIVE,
+      changes: changesForActive(wanted),
     };
   const isR = /^R(script)?$/.test(name);
   const needed = isR
-    ? rPackages(project, [...command, `${rPackage ?? 'base'}::`])
+    ? rPackages(failure, rPackage)
     : [name === 'uv' ? `uv${requiredUv(project)}` : (PACKAGE_BY_PROGRAM.get(name) ?? [])].flat();
   const all = [...new Set([...wanted.with, ...needed])];
   if (all.length > wanted.with.length) {

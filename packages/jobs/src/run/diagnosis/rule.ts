@@ -7,11 +7,10 @@ import type { Findings } from '@synkti/core/tasks/queue/reports/tail-facts';
 import type { TaskSpec } from '@synkti/core/tasks/queue/task';
 import type { ListedData } from '../../tasks/data/local-data.ts';
 import type { RunOptions } from '../../tasks/submit/run-options.ts';
-import type { ScanEntry } from '../../tasks/upload/scan.ts';
-import type { ActiveFit } from '../dependencies/comparison.ts';
+import { fitOf } from '../dependencies/comparison.ts';
 import type { Source } from '../inputs/code-text.ts';
-import type { PackageRequest } from '../packages.ts';
-import type { CodeFile, Project } from '../project.ts';
+import type { PackagePlan, PackageRequest } from '../packages.ts';
+import type { Project } from '../project.ts';
 import type { Draft } from '../stages/draft.ts';
 
 /** A variable or a path that the task does not get: see inputs/left-out.ts. */
@@ -36,9 +35,9 @@ export interface RunFacts {
   readonly wanted: PackageRequest & RunOptions;
   /** The entries of `data` as the user wrote them. */
   readonly data: readonly string[];
-  /** The variables of the user's shell. */
-  readonly env: NodeJS.ProcessEnv;
-  readonly activeFit: ActiveFit;
+  readonly packages: PackagePlan;
+  /** The command, and the files that it runs or reads. */
+  readonly sources: readonly Source[];
   readonly leftOut: readonly LeftOut[];
 }
 
@@ -51,11 +50,6 @@ export interface PlannedRun extends RunFacts {
   readonly draft: Draft;
   /** The program and its arguments. */
   readonly command: readonly string[];
-  /** The files that the command may use, and the texts of those that can be code. */
-  readonly files: readonly ScanEntry[];
-  readonly code: readonly CodeFile[];
-  /** The command, and the files that it runs or reads for certain. Only these can stop a run. */
-  readonly sources: readonly Source[];
   readonly localData: readonly ListedData[];
 }
 
@@ -70,7 +64,7 @@ export interface FailedRun extends RunFacts {
 }
 
 /** Explains one kind of failure. It returns null if the failure is not of its kind. */
-export type FailureRule = (failure: FailedRun) => Advice | null | Promise<Advice | null>;
+export type FailureRule = (failure: FailedRun) => Advice | null;
 
 /** Returns the first group of the last match. An earlier error is often one that the program has handled. */
 export const lastMatch = (tail: string, pattern: RegExp): string | undefined =>
@@ -89,13 +83,7 @@ export const takesPackages = ({ task, wanted }: RunFacts): boolean => task.work.
  * True if `--active` is worth proposing: the task could use it but does not yet, and the user's active environment has
  * this program and the project's dependencies.
  */
-export function couldUseActive(run: RunFacts, program = 'python'): boolean {
-  const prefix = run.env.VIRTUAL_ENV || run.env.CONDA_PREFIX;
-  return run.activeFit === 'all' && !!prefix && existsSync(join(prefix, 'bin', program));
+export function couldUseActive({ packages: { comparison } }: RunFacts, program = 'python'): boolean {
+  const prefix = comparison?.environment?.prefix;
+  return !!prefix && fitOf(comparison) === 'all' && existsSync(join(prefix, 'bin', program));
 }
-
-/**
- * The changes that give a task the active environment. The environment takes the place of the project's files, and so
- * of their extras and groups.
- */
-export const USE_ACTIVE = { active: true, extra: [], group: [] } as const;

@@ -2,25 +2,27 @@
  * Lists the variables and paths that a task does not get. One that the program reads for certain, or where the task cannot
  * observe it, stops the run before the upload. node-scripts/run/inputs.py gets all names, and stops the task at a miss.
  */
-import { statSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join, posix, relative } from 'node:path';
 import { type Advice, firstEntries } from '@synkti/client/terminal';
 import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
+import { CALL_OUTCOMES } from '@synkti/core/tasks/queue/files/task-folders';
 import { hasPrivateName } from '@synkti/core/text/credentials';
 import { MIB } from '@synkti/core/units';
 import { isBuildFolder } from '../../tasks/upload/ignored-inputs.ts';
 import { LIKELY_INPUT } from '../../tasks/upload/input-advice.ts';
 import type { ScanEntry } from '../../tasks/upload/scan.ts';
-import { readTextOrEmpty } from '../dependencies/environment.ts';
+import { adviseOnImports, isReleased, unlisted } from '../dependencies/comparison.ts';
+import { providerOf, readTextOrEmpty } from '../dependencies/environment.ts';
 import type { LeftOut } from '../diagnosis/rule.ts';
 import type { Draft } from '../stages/draft.ts';
 import { outerFolders, outerRoot } from '../surroundings.ts';
-import { tableAt, textsAt } from '../tables.ts';
+import { tableAt } from '../tables.ts';
 import { isWaived } from '../waivers.ts';
 import { type Source, sourceOf } from './code-text.ts';
 import { DOTENV_FILE, dotenvRefusal, loadedDotenvFiles, variablesIn } from './dotenv.ts';
-import { type Mention, mentionsIn } from './mentions.ts';
+import { type Mention, mentionsIn, observesPython } from './mentions.ts';
 import * as files from './missed-files.ts';
 import { fileThatNeeds } from './program-files.ts';
 import {
@@ -34,9 +36,6 @@ import {
 
 /** A file of these kinds can name further inputs. */
 const SETTINGS = /\.(py|sh|ya?ml|json|toml|ini|cfg|env)$/;
-/** These open a file in native code, and do not always fail without it. */
-const NATIVE_READER =
-  /\b(cv2?\.(imread|VideoCapture)|gfile\.|list_files\(|(duckdb|lmdb)\.|h5py\.File|(gdal|ogr)\.Open)/;
 const OUTPUT_NAME = /(^|[^a-z])(out(put)?|result|log|run|save|checkpoint|ckpt|cache|tmp|plot|fig)|\.(png|pdf|svg)$/i;
 /** The task learns this many names inside the paths that are left out. Beyond them, each name in such a folder counts. */
 const MAX_INNER_NAMES = 5_000;
@@ -59,20 +58,25 @@ function judge(
   ) as [Mention[], Mention[], Mention[]];
   const isLikely = LIKELY_INPUT.test(path.startsWith('/') ? posix.basename(path) : path);
   // A name alone is no reason to suggest going without it, because another program's results can be the input.
-  const [isOutput, mayBeOutput] = [
-    !isLikely && write.length > 0,
-    !isLikely && (write.length > 0 || OUTPUT_NAME.test(path)),
-  ];
+  const isOutput = write.some(({ file }) => !isLikely || (file === '' && read.length === 0));
+  const mayBeOutput = isOutput || (!isLikely && OUTPUT_NAME.test(path));
   // If other code names it too, the program may write it first.
   const certain = read.find(
     ({ isObserved, text }) => !isObserved || (other.length + write.length === 0 && !text.startsWith('*')),
   );
-  const unseen = [...read, ...other].find(({ isObserved, text }) =>
-    isObserved ? hasNativeReader && (isLikely || (!mayBeOutput && /[./]/.test(text))) : isLikely || write.length === 0,
-  );
+  const unseen = [...read, ...other].find(({ isObserved, isHanded, text }) => {
+    if (!isObserved) return isLikely || write.length === 0;
+    if (isHanded && !isOutput && (!mayBeOutput || /\.\w+$/.test(text))) return true;
+    return hasNativeReader && !mayBeOutput && (isLikely || /[./]/.test(text));
+  });
   return {
     reader: (certain ?? unseen)?.file,
-    namedIn: (read[0] ?? (isOutput || (!mayBeOutput && write.length === 0) ? other[0] : undefined))?.file,
+    namedIn: (
+      read[0] ??
+      (isOutput || (!mayBeOutput && write.length === 0)
+        ? (other[0] ?? write.find(({ file }) => file === ''))
+        : undefined)
+    )?.file,
     isOutput,
   };
 }
@@ -128,7 +132,7 @@ function findOutside(draft: Draft, own: readonly Mention[], hasNativeReader: boo
     return {
       names: namesAt(name, place, left, prefix),
       without,
-      refusal: (start) => files.refusalOutside(draft, without, place, start),
+      refusal: (start) => files.refusalOutside(project, without, place, start),
     };
   };
   const places = Map.groupBy(
@@ -141,16 +145,41 @@ function findOutside(draft: Draft, own: readonly Mention[], hasNativeReader: boo
       : { ...outsideAt(place, all[0]?.text ?? '', ''), ...judge(all[0]?.text ?? '', all, hasNativeReader) },
   );
   const waived = draft.inputs.options.without.map((one) => join(current, files.fixedPart(one)));
+  const { comparison } = draft.packages;
+  const imported = comparison === undefined ? [] : unlisted(comparison, comparison.imports.needed);
+  const isImported = (place: string): boolean =>
+    imported.some(
+      (name) => place.endsWith(`/${name}.py`) || (place.endsWith(`/${name}`) && existsSync(`${place}/__init__.py`)),
+    ) && !isReleased(comparison, posix.parse(place).name);
   // Code can also reach the rest of its repository without a literal, as in `Path(__file__).parents[1]`.
-  const above = (outerRoot(project) === undefined ? [] : outerFolders(project)).flatMap((folder) =>
-    firstEntries(folder, MAX_INNER_NAMES / 10).flatMap(({ name }) => {
-      const place = join(folder, name);
-      return name.startsWith('.') || waived.includes(place) || isAtOrBelow(project.root, place) || places.has(place)
-        ? []
-        : outsideAt(place, '..', 'own ', { left: 0 });
-    }),
-  );
+  const above = (outerRoot(project) === undefined ? [] : outerFolders(project))
+    .flatMap((folder) => firstEntries(folder, MAX_INNER_NAMES / 10).map(({ name }) => join(folder, name)))
+    .filter(
+      (place) =>
+        !/\/\.[^/]*$/.test(place) && !waived.includes(place) && !isAtOrBelow(project.root, place) && !places.has(place),
+    )
+    .map((place) => ({
+      ...outsideAt(place, '..', 'own ', { left: 0 }),
+      ...(isImported(place) && { reader: 'the program' }),
+    }));
   return [...outside, ...above];
+}
+
+/** Returns the modules of a plain run. One is missed if the project's own code fails to import it. */
+function findModules(draft: Draft): LeftOut[] {
+  const { comparison } = draft.packages;
+  // An Executor compares the modules of its calls itself.
+  if (!comparison?.environment || draft.inputs.given.output === CALL_OUTCOMES) return [];
+  const { environment, imports } = comparison;
+  const optional = imports.all.filter((one) => !imports.needed.includes(one) && providerOf(environment, one));
+  const importer = comparison.request.hasSetup || unlisted(comparison, optional).length === 0 ? undefined : '';
+  const without = 'optional-imports';
+  const refusal = (): Advice | undefined => {
+    const advice = adviseOnImports(comparison);
+    return advice && { ...advice, refusal: { without, isNoInput: true } };
+  };
+  const names = environment.modules.map((name) => `module:${name}`);
+  return [{ names, without, refusal, namedIn: importer, reader: observesPython(draft) ? undefined : importer }];
 }
 
 /** @param unfitting the files that the archive has no room for */
@@ -193,7 +222,7 @@ export function findLeftOut(draft: Draft, sources: readonly Source[], unfitting:
       ? own
       : [...own, ...mentionsIn(draft, [...known, ...later]).filter(({ file }) => laterFiles.has(file))];
   const mentionsOf = files.mentionFinder(project, mentions);
-  const hasNativeReader = sources.some(({ text }) => NATIVE_READER.test(text));
+  const hasNativeReader = own.some(({ use }) => use === 'hands a path');
   const share = Math.ceil(MAX_INNER_NAMES / Math.max(1, entries.filter(({ kind }) => kind !== 'file').length));
   const isOpen = (path: string): boolean => !isWaived(options.without, project.fromDirectory(path));
 
@@ -209,9 +238,7 @@ export function findLeftOut(draft: Draft, sources: readonly Source[], unfitting:
   });
 
   // A program that resumes from its working folder also reads what it writes there.
-  const resumesHere = ['checkpoint', 'checkpoint.folder'].some((key) =>
-    textsAt(given, key).some((path) => posix.join(path, '.').replace(/\/$/, '') === '.'),
-  );
+  const resumesHere = draft.inputs.checkpoint === '.';
   const open = entries.filter(({ path }) => !DOTENV_FILE.test(path) && isOpen(path));
   const inside = [...files.groupEntries(project, open, texts)].map(([path, all]): LeftOut => {
     const named = new Set(all.filter(isInput).slice(0, MAX_SAMPLES).flatMap(mentionsOf));
@@ -228,14 +255,16 @@ export function findLeftOut(draft: Draft, sources: readonly Source[], unfitting:
       );
     return {
       ...verdict,
+      // A tool whose code is not in the project has most likely written this.
+      ...(sources.length === 1 && named.size === 0 && /^out(put)?\/$/.test(path) && { namedIn: '', isOutput: true }),
       reader: needed ?? verdict.reader ?? resumer?.file,
       names: all.flatMap(namesOf),
       without: project.fromDirectory(path),
-      refusal: (start) => all[0] && files.refusalInside(draft, path, all[0], start),
+      refusal: (start) => all[0] && files.refusalInside(draft.inputs, path, all[0], start),
     };
   });
   const outside = findOutside(draft, own, hasNativeReader);
-  return [...settings, ...inside, ...outside, ...variables].filter(
+  return [...settings, ...inside, ...outside, ...variables, ...findModules(draft)].filter(
     ({ without }) => !isWaived(options.without, without),
   );
 }
@@ -269,7 +298,7 @@ export function possibleRefusals(all: readonly LeftOut[], missed = ''): Advice[]
         ? refusalOf(one, one.namedIn ?? 'the program', 'may use')
         : [],
     )
-    .filter(({ changes, refusal }) => (changes && !changes.project) || refusal?.isLikelyOutput);
+    .filter(({ changes, refusal }) => changes || refusal?.isLikelyOutput);
 }
 
 /** Returns the refusal for the miss at which node-scripts/run/inputs.py has stopped a task, if its log ends with one. */
@@ -279,7 +308,7 @@ export function observedRefusal(all: readonly LeftOut[], tail: string): Advice |
       tail,
     ) ?? [];
   const has = ({ names }: LeftOut, test: (name: string) => boolean): boolean =>
-    names.some((one) => test(one.slice(one.indexOf(':') + 1)));
+    names.some((one) => !one.startsWith('module:') && test(one.slice(one.indexOf(':') + 1)));
   const found =
     all.find((one) => has(one, (name) => name === (variable ?? path))) ??
     all.find((one) => has(one, (name) => isAtOrBelow(path, name)));
@@ -288,4 +317,10 @@ export function observedRefusal(all: readonly LeftOut[], tail: string): Advice |
   const isInside = has(found, (name) => name === posix.dirname(path));
   const said = verb.startsWith('lists') ? (isInside ? 'lists' : verb) : 'uses';
   return refusalOf(found, file, said, found.isOutput || (writes !== undefined && !LIKELY_INPUT.test(path)))[0];
+}
+
+/** Marks the path that the program has created for its output before its task stopped. */
+export function withObservedOutput(all: readonly LeftOut[], tail: string): LeftOut[] {
+  const path = /^The program has created its last argument, (.+)\.$/m.exec(tail)?.[1];
+  return all.map((one) => (one.names[0]?.endsWith(`:${path}`) ? { ...one, isOutput: true } : one));
 }

@@ -1,9 +1,10 @@
 /** Lists the texts of a program that can name an input, and tells whether the task will observe their use. */
 import { posix } from 'node:path';
-import { readCode } from '../dependencies/imports.ts';
+import { hasNativeCode } from '../dependencies/environment.ts';
+import { importedNames } from '../dependencies/imports.ts';
 import type { Draft } from '../stages/draft.ts';
-import { CONFIGURATION, type Source, stringsIn } from './code-text.ts';
-import { type Literal, literalsInPython } from './python.ts';
+import { CONFIGURATION, isPython, readCode, type Source, stringsIn } from './code-text.ts';
+import { type Library, type Literal, literalsInPython } from './python.ts';
 
 export interface Mention extends Literal {
   /** This is empty for the command. */
@@ -15,11 +16,10 @@ export interface Mention extends Literal {
 const PYTHON_COMMAND =
   /^\s*(\w+=\S* +|(sh -c|exec|time|nohup|env) +)*\S*\b(python[\d.]*|torchrun|accelerate|pytest|uv) /;
 const WRITING_COMMAND =
-  /(>|\btee( -a)?|\s-o|\b(out(put)?|save|logs?|cache|tmp)([_-]?(dir|path|file))?\s*[=: ])\s*["']?$|^\s*(mkdir|rm|touch|echo|printf)\s(?!.*\$\()/i;
+  /(>|\btee( -a)?|\s-o|\b(out(put)?|save|logs?|cache|tmp)([_-]?(dir(ectory)?|folder|path|file))?\s*[=: ])\s*["']?$|^\s*(mkdir|rm|touch|echo|printf)\s(?!.*\$\()/i;
+/** These open files through Python, or fail without them. Any library that is not listed counts as unsafe. */
+const STRICT_LIBRARY = /^(numpy|pandas|scipy|sklearn|matplotlib|torch(vision)?|PIL|yaml)$/;
 const WRITING_CALL = /print|log|cat$|message|save|write|m(k|ake)_?dir|create|^(png|pdf)$/i;
-
-export const isPython = ({ path, text, hasQuotes }: Source): boolean =>
-  /\.(py|ipynb)$/.test(path) || (hasQuotes && /^(#!.*)?python/.test(text));
 
 /** False if the task's Python does not run the observer: in a container, before 3.8, or without `site`. */
 export const observesPython = ({ inputs, packages, program }: Draft): boolean =>
@@ -77,6 +77,13 @@ export function mentionsIn(draft: Draft, sources: readonly Source[]): Mention[] 
   const isSetting = ({ path }: Source): boolean => CONFIGURATION.test(path) || /^the variable |\.env$/.test(path);
   const code = sources.filter((one) => one.hasQuotes && !isSetting(one));
   const isOnlyPython = observes && code.length > 0 && code.every(isPython);
+  const { imports, environment } = draft.packages.comparison ?? {};
+  const kindOf = (module: string): Library =>
+    !imports?.all.includes(module)
+      ? 'observed'
+      : STRICT_LIBRARY.test(module) || !hasNativeCode(environment, module)
+        ? 'strict'
+        : 'native';
   const all = sources.flatMap((source): Mention[] => {
     const { path: file, text } = source;
     if (!isPython(source)) {
@@ -91,7 +98,8 @@ export function mentionsIn(draft: Draft, sources: readonly Source[]): Mention[] 
       const back = draft.inputs.project.directory.split('/').flatMap((name) => (/^\.?$/.test(name) ? [] : '..'));
       return levels > 0 && folder.startsWith('..') ? ['*', ...back, folder].join('/') : undefined;
     };
-    const found = literalsInPython(whole.replace(/^[ \t]*[!%].*/gm, ''), above);
+    const libraries = new Map(importedNames(text).map(([name, module]) => [name, kindOf(module)]));
+    const found = literalsInPython(whole.replace(/^[ \t]*[!%].*/gm, ''), above, libraries);
     // SQL can also get the name of a database as a parameter.
     const attaches = found.some((one) => /^\s*attach\s.*\bas\s/is.test(one.text));
     const literals = found.flatMap((one) => [
@@ -104,6 +112,8 @@ export function mentionsIn(draft: Draft, sources: readonly Source[]): Mention[] 
     text.replace(/^sqlite\S*?:\/\/\/|^(\.\/)+|(?<=.)\/+$/g, '').replace(/\$?\{[^}]*\}|\$\(\w+\)|\$\w+|%\d*[sd]/g, '*');
   const short = all.filter(({ text }) => text.length < 300).map((one) => ({ ...one, text: plain(one.text) }));
   return [
-    ...new Map(short.map((one) => [`${one.use} ${one.isObserved} ${one.text}`, one] as const).reverse()).values(),
+    ...new Map(
+      short.map((one) => [`${one.use} ${one.isObserved} ${one.isHanded} ${one.text}`, one] as const).reverse(),
+    ).values(),
   ];
 }

@@ -4,11 +4,13 @@ import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, posix, relative, resolve } from 'node:path';
 import { type Advice, firstEntries } from '@synkti/client/terminal';
 import { ancestorsOf } from '@synkti/core/tasks/continuation/edits';
+import { isLocalPath } from '@synkti/core/tasks/queue/data/data-urls';
 import { isAtOrBelow } from '@synkti/core/tasks/queue/files/file-names';
 import { hasPrivateName } from '@synkti/core/text/credentials';
+import { selectData } from '../../tasks/data/data-files.ts';
 import { groupFinder, LIKELY_INPUT } from '../../tasks/upload/input-advice.ts';
 import { type ScanEntry, type ScanReason, shownPath } from '../../tasks/upload/scan.ts';
-import { dataWithPaths } from '../diagnosis/paths.ts';
+import type { RunFacts } from '../diagnosis/rule.ts';
 import type { Project } from '../project.ts';
 import type { Draft } from '../stages/draft.ts';
 import { outerFolderContaining } from '../surroundings.ts';
@@ -16,14 +18,14 @@ import { textsAt } from '../tables.ts';
 import { matchesWildcard } from '../waivers.ts';
 import type { Mention } from './mentions.ts';
 
-const CAUSES: Partial<Record<ScanReason, string>> = {
+export const CAUSES: Partial<Record<ScanReason, string>> = {
   'git-rule': 'Git ignores',
   personal: 'Git ignores',
   link: 'links to something that is not sent',
   'git-link': 'links into .git',
   credentials: 'can hold credentials',
   'no-room': 'is too large for the project',
-  excluded: 'a rule excludes only because rules ignore case',
+  excluded: 'a rule excludes',
 };
 /** A tool writes these again, as a build does with the module that has the version. */
 const OF_TOOL = /(^|\/)(__pycache__|node_modules|\.DS_Store|_version\.py|[^/]+\.(pyc|egg-info))$/;
@@ -111,13 +113,26 @@ export function groupEntries(project: Project, entries: readonly ScanEntry[], na
   });
 }
 
+/** True if a path can be sent as data, and has no file that looks like a secret. Advice must never send one. */
+export function isSafeToSend(source: string): boolean {
+  try {
+    return selectData(source).sensitive.length === 0;
+  } catch {
+    return false;
+  }
+}
+
 /** Returns the refusal of a group of entries. @param start the words before the path, such as "train.py uses" */
-export function refusalInside({ inputs }: Draft, path: string, entry: ScanEntry, start: string): Advice {
-  const { project, data } = inputs;
+export function refusalInside(
+  { project, data }: Pick<RunFacts, 'project' | 'data'>,
+  path: string,
+  entry: ScanEntry,
+  start: string,
+): Advice {
   const without = `${project.fromDirectory(path)}${path.endsWith('/') ? '/' : ''}`;
   const isPrivate = path === entry.path && (entry.reason === 'credentials' || hasPrivateName(path));
   const note = {
-    text: `${start} ${without}, which ${CAUSES[isPrivate ? 'credentials' : entry.reason]}.`,
+    text: `${start} ${without}, which ${CAUSES[isPrivate ? 'credentials' : entry.reason]}${entry.isOtherCase ? ' only because rules ignore case' : ''}.`,
     refusal: { without },
   };
   if (entry.reason === 'git-link') return { ...note, fix: 'To send it, replace the link with a copy.' };
@@ -126,8 +141,10 @@ export function refusalInside({ inputs }: Draft, path: string, entry: ScanEntry,
     return { ...note, fix, refusal: { without, sending: { data: [...data, entry.source] } } };
   }
   const isAround = isAtOrBelow(project.directory, path.replace(/\/$/, ''));
-  const sent = path.includes('*') || isAround ? null : dataWithPaths(inputs, [path]);
-  if (sent !== null) return { ...note, remedy: 'send-ignored-input', changes: { data: sent } };
+  const source = resolve(project.root, path);
+  const others = data.filter((one) => !isLocalPath(one) || !isAtOrBelow(resolve(one), source));
+  if (!path.includes('*') && !isAround && isSafeToSend(source))
+    return { ...note, remedy: 'send-ignored-input', changes: { data: [...others, source] } };
   const lines = path.endsWith('/') ? `the lines !/${path} and !/${path}**` : `the line !/${path}`;
   return { ...note, fix: `To send it with any credentials in it, add ${lines} to .synktiignore.` };
 }
@@ -146,7 +163,7 @@ export function placeOutside({ inputs: { project, data } }: Draft, { text, file 
 }
 
 /** @param without the path as the program writes it */
-export function refusalOutside({ inputs: { project } }: Draft, without: string, place: string, start: string): Advice {
+export function refusalOutside(project: Project, without: string, place: string, start: string): Advice {
   const text = `${start} ${without}, which ${isAbsolute(without) ? 'a node in AWS does not have' : 'lies outside the folder that is sent'}.`;
   const refusal = { without, isOnlyInAws: isAbsolute(without) };
   const wider = without.startsWith('..') ? outerFolderContaining(project, place) : undefined;

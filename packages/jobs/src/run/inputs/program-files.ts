@@ -3,12 +3,12 @@ import { existsSync } from 'node:fs';
 import { posix } from 'node:path';
 import type { ScanEntry } from '../../tasks/upload/scan.ts';
 import { entryFiles } from '../dependencies/imports.ts';
-import type { PackageRequest } from '../packages.ts';
+import type { PackageRequest } from '../dependencies/source.ts';
 import type { Project } from '../project.ts';
 import type { Draft } from '../stages/draft.ts';
 import { CONFIGURATION, type Source, sourceOf, stringsIn } from './code-text.ts';
 
-const SOURCE = /\.(py|ipynb|sh|r|jl|pl|rb|[cm]?[jt]s)$/i;
+const SOURCE = /\.(py|ipynb|sh|r|[rq]md|jl|pl|rb|[cm]?[jt]s)$/i;
 const INTERPRETER = /(^|\/)((ba|da|z)?sh|python[\d.]*|node|perl|ruby|Rscript|julia)$/;
 
 /** Each followed file takes a pass over all others. */
@@ -24,6 +24,7 @@ function referenceName(path: string): string {
 /** The files that these programs run, although the command names none. */
 const RUNNERS: readonly (readonly [program: RegExp, files: RegExp])[] = [
   [/^make$/, /(^|\/)(GNUm|M|m)akefile$|\.mk$/],
+  [/^just$/, /^[jJ]ustfile$/],
   [/^snakemake$/, /(^|\/)Snakefile$|\.smk$/],
   [/^(pytest|unittest|tox|nox)$/, /(^|\/)(test_\w+|\w+_test|conftest)\.py$/],
   [/^(npm|npx|yarn|pnpm)$/, /^package\.json$/],
@@ -48,7 +49,7 @@ function referencesIn({ path, text, hasQuotes }: Source): readonly [modules: str
   const isCode = hasQuotes && !CONFIGURATION.test(path);
   const strings = isCode ? stringsIn(text).map(([string]) => string) : (text.match(/(-m )?[\w./-]+/g) ?? []);
   const isModule = (one: string): boolean =>
-    /\.(py|ipynb|sh|R|jl|[cm]?[jt]s)\b|-m /.test(one) ||
+    /\.(py|ipynb|sh|[Rr]|[Rq]md|jl|[cm]?[jt]s)\b|-m /.test(one) ||
     (!DATA_ENDING.test(one) && (LOADS_BY_NAME.test(text) || /^["']?(\w+(\.\w+)+["']?$|\.\.?\/)/.test(one)));
   return [[...imports, ...strings.filter(isModule)].join('\n'), strings.filter((one) => !one.includes(' ')).join('\n')];
 }

@@ -7,17 +7,28 @@ export interface Literal {
   /** The text, joined with the other parts of its path, and with `*` for each computed part. */
   readonly text: string;
   /** What the call or the statement around it does. A `key` selects an entry of a table, or is compared. */
-  readonly use: 'read' | 'write' | 'key' | 'other' | 'reads variable' | 'sets variable';
+  readonly use: 'read' | 'write' | 'key' | 'other' | 'reads variable' | 'sets variable' | 'hands a path';
   /** True if it is meant for people, as an error, a line of a log, or a help text is. */
   readonly isMessage?: boolean;
+  /** True if it goes into a call of a library, whose native code could go on without the file. */
+  readonly isHanded?: boolean;
 }
+
+/** The task observes the project and the standard library. A `strict` library opens files through Python, or fails without them. */
+export type Library = 'observed' | 'strict' | 'native';
 
 const JOINS = /(^|\.)(join|joinpath|\w*Path|str|expanduser|abspath)$/;
 const READS = /(^|\.)([ir]?glob|listdir|scandir|iterdir|walk|(im)?read(_\w+)?|load(txt|mat)?|genfromtxt|connect)$/;
-const WRITES = /(^|\.)(print|m(k|ake)dirs?|(im)?(save|write)\w*|to_\w+|rmtree|remove|unlink)$/;
+const WRITES = /(^|\.)(print|m(k|ake)dirs?|(im)?(save|write)\w*|\w*(Writer|Logger)|to_\w+|rmtree|remove|unlink)$/;
 
 const MESSAGES =
-  /(Error|Exception|\b(exit|print|write|debug|info|warn(ing)?|error|exception|log|add_argument|option|ArgumentParser))$/;
+  /(Error|Exception|\b(exit|print|write|debug|info|warn(ing)?|error|exception|log|add_argument|[oO]ption|ArgumentParser))$/;
+
+/** Methods of strings, lists, and tables. */
+const BUILT_IN = /^self\.\w+$|\.(get|append|insert|setdefault|format|replace|split|(starts|ends)with)$/;
+/** Matches a call, from its name to its first argument, that seems to get a computed path. */
+const GETS_PATH =
+  /^[^(]*(read|open|load|file|glob|capture|connect|exists)\w*\(\s*[^\s"')]|^[^,"']*\([^,"']*(path|dir|file|argv)/i;
 
 /** Returns how many folders an expression such as `Path(__file__).parent.parent` goes up from the file's own folder. */
 function levelsUp(expression: string): number {
@@ -31,10 +42,14 @@ function childrenOf(node: Node | null): Node[] {
   return all;
 }
 
-/** @param above returns the path of a folder that lies so many levels above that of the file, if it is outside the project */
+/**
+ * @param above returns the path of a folder that lies so many levels above that of the file, if it is outside the project
+ * @param libraries the origin of each imported name
+ */
 export function literalsInPython(
   code: string,
-  above: (levels: number) => string | undefined = () => undefined,
+  above: (levels: number) => string | undefined,
+  libraries: ReadonlyMap<string, Library>,
 ): Literal[] {
   const textOf = (node: Node | null | undefined): string => (node ? code.slice(node.from, node.to) : '');
   const isJoin = (node: Node): boolean =>
@@ -77,9 +92,32 @@ export function literalsInPython(
     return isFirst && (modes[0] === undefined || /^["']r|^encoding$/.test(modes[0])) ? 'read' : 'other';
   }
 
-  const found = new Map<number, Literal>();
+  const libraryOf = (callee: string): Library | undefined => libraries.get(/^(\w+)[\w.]*$/.exec(callee)?.[1] ?? '');
+  const hasLibraries = [...libraries.values()].some((one) => one !== 'observed');
+
+  /** A plain word, which is often a label, counts only as the first argument of a native library. */
+  function isHanded(node: Node, text: string): boolean {
+    const list = node.parent?.name === 'ArrayExpression' ? node.parent.parent : node.parent;
+    if (list?.name !== 'ArgList') return false;
+    const callee = textOf(list.prevSibling);
+    const library = libraryOf(callee);
+    if (!/\w[./]/.test(text))
+      return library === 'native' && /^\((\w*(root|path|dir|file)\w*=)?$/.test(code.slice(list.from, node.from));
+    // The object of a method can come from any library.
+    return library === undefined
+      ? hasLibraries && callee.includes('.') && !BUILT_IN.test(callee)
+      : library !== 'observed';
+  }
+
+  const found = new Map<number, Literal & { readonly variable?: string }>();
+  const handedNames = new Set<string>();
   parser.parse(code).iterate({
     enter({ name, node: string }) {
+      const callee = name === 'ArgList' ? textOf(string.prevSibling) : '';
+      if (libraryOf(callee) === 'native' && !WRITES.test(callee)) {
+        for (const one of textOf(string).match(/\w+/g) ?? []) handedNames.add(one);
+        if (GETS_PATH.test(textOf(string.parent))) found.set(-1, { text: '', use: 'hands a path' });
+      }
       if (name !== 'String' && name !== 'FormatString') return;
       let node = string;
       for (let outer = node.parent; outer; outer = outer.parent) {
@@ -90,8 +128,15 @@ export function literalsInPython(
       if (!parent || parent.name === 'ExpressionStatement') return;
       const isMessage =
         parent.name === 'AssertStatement' || (parent.name === 'ArgList' && MESSAGES.test(textOf(parent.prevSibling)));
-      found.set(node.from, { text: pathOf(node), use: useOf(node, parent), isMessage });
+      const [text, variable] = [pathOf(node), parent.name === 'AssignStatement' ? textOf(parent.firstChild) : ''];
+      found.set(node.from, {
+        text,
+        use: useOf(node, parent),
+        isMessage,
+        isHanded: !isMessage && isHanded(node, text),
+        variable,
+      });
     },
   });
-  return [...found.values()];
+  return [...found.values()].map((one) => (handedNames.has(one.variable ?? '') ? { ...one, isHanded: true } : one));
 }

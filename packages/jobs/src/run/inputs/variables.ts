@@ -8,12 +8,12 @@ import { isPlainSetting, mayBeSecretVariable } from '@synkti/core/text/credentia
 import type { Draft } from '../stages/draft.ts';
 import { tableAt } from '../tables.ts';
 import { USES_ZONE } from '../time-zone.ts';
-import type { Source } from './code-text.ts';
-import { isPython, type Mention, observesPython } from './mentions.ts';
+import { isPython, type Source } from './code-text.ts';
+import { type Mention, observesPython } from './mentions.ts';
 
 /** Matches the variables that describe a machine, its terminal, or its network. A node has its own. */
 const MACHINE_VARIABLE =
-  /^((|MAN|INFO|PYTHON|CLASS|C|GO|NODE_|PKG_CONFIG_|\w*(LIBRARY|INCLUDE|PREFIX)_)PATH|HOME|USER(NAME)?|LOGNAME|(OLD)?PWD|SHELL|SHLVL|PS\d|_|TERM(_\w+)?|TMUX\w*|COLORTERM|LS_COLORS|COLUMNS|LINES|(NO|FORCE)_COLOR|(CUDA|JAVA)_HOME|EDITOR|PAGER|LESS|MAIL|LANG|LANGUAGE|TE?MP(DIR)?|HOSTNAME|DISPLAY|CI|VIRTUAL_ENV\w*|PYTHON(UNBUFFERED|DONTWRITEBYTECODE)|CUDA_VISIBLE_DEVICES|\w+_(THREADS|PROXY|proxy|CA_BUNDLE|CA_CERTS|CAINFO|CERTS?_FILE)|HF_HUB_\w*(TIMEOUT|XET)|(SYNKTI|AWS|CONDA|XDG|LC|SSH|SSL_CERT|PIP|UV)_\w+)$/;
+  /^((|MAN|INFO|PYTHON|CLASS|C|GO|NODE_|PKG_CONFIG_|\w*(LIBRARY|INCLUDE|PREFIX)_)PATH|HOME|USER(NAME)?|LOGNAME|(OLD)?PWD|SHELL|SHLVL|PS\d|_|TERM(_\w+)?|TMUX\w*|COLORTERM|LS_COLORS|COLUMNS|LINES|(NO|FORCE)_COLOR|(CUDA|JAVA)_HOME|EDITOR|PAGER|LESS|MAIL|LANG|LANGUAGE|TE?MP(DIR)?|HOSTNAME|DISPLAY|CI|VIRTUAL_ENV\w*|PYTHON(UNBUFFERED|DONTWRITEBYTECODE)|CUDA_VISIBLE_DEVICES|(OPENBLAS|GOTO|KMP|GOTOBLAS)_\w+|\w+_(THREADS|PROXY|proxy|CA_BUNDLE|CA_CERTS|CAINFO|CERTS?_FILE)|HF_HUB_\w*(TIMEOUT|XET)|(SYNKTI|AWS|CONDA|XDG|LC|SSH|SSL_CERT|PIP|UV)_\w+)$/;
 /** Matches a name as shells, Make, JavaScript, Perl, and Hydra write it, or as a text beside `environ`, `getenv`, and the like. */
 const NAMED_READ =
   /(?:(?<![\w)\]])\$(?!ENV\{)[{(]?|\benv[.:]|ENV\{)([A-Za-z]\w*)\b|(?:env|Env|ENV)(?:iron|_?var)?\b.{0,12}?\s*["'](\w+)["'](?!\]\s*=(?!=))|\{([^{}]*)\}\s*=\s*process\.env/g;
