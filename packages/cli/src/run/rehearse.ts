@@ -80,7 +80,7 @@ export async function rehearse(command: readonly string[], given: RehearseFlags)
     ...asNotes([...notes, ...taskNotes(plan)]),
     ...adviseOnFiles(plan.submission),
     ...plan.advice,
-    ...pythonAdvice(python?.version, plan.expectedPython),
+    ...pythonAdvice(python?.version, plan.packages.expectedPython),
   ];
   const open = openAdvice(found, plan, true);
   await refuse(typed, plan, open, true);

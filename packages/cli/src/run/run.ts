@@ -194,7 +194,7 @@ async function run(
   const typed = { ...settings, flags, input: stdin?.path };
   const stdout = wantedStdout(flags, settings.fields);
   const plan = await planCommand(typed, { ...settings, folder, queue, stdin, stdout }, defaults, room);
-  if (plan.requiredPython !== undefined) await refuseExcludedPython(cluster, plan.requiredPython);
+  if (plan.packages.python !== undefined) await refuseExcludedPython(cluster, plan.packages.python);
   const price = await readOnDemandPrice(session, plan.task, cluster.spec, room);
   writePlan(plan, placeText(cluster), named.command, defaults, settings.kept, price);
   const given: Submission = { ...plan.submission, commandWith: (changes) => commandWith(typed, changes) };

@@ -13,7 +13,7 @@ export async function adviseOnRun(cluster: Cluster, room: Room, plan: RunPlan): 
   const all = [
     ...(await adviseOnSubmission(cluster, room, plan.submission)),
     ...plan.advice,
-    ...otherPythonAdvice(cluster, plan.expectedPython),
+    ...otherPythonAdvice(cluster, plan.packages.expectedPython),
     ...(cluster.session.local ? [] : [...timeZoneAdvice(plan), ...privateIndexAdvice(plan, room.variables ?? [])]),
   ];
   return openAdvice(all, plan, runsHere(cluster.session));

@@ -183,7 +183,7 @@ export async function planPackages(
       expectedPython: expectedPython(chosen, request, environment),
     }),
     variables: source?.variables,
-    comparison: bringsPackages ? { ...comparison, imports: importsOf(project, []) } : comparison,
+    comparison: bringsPackages ? { ...comparison, environment: null } : comparison,
     redirectsUv: uvRun.usesTaskEnvironment,
     ...(source?.locked && { lock: { name: source.name, versions: source.locked } }),
     advice: [

@@ -28,8 +28,6 @@ export interface RunPlan extends RunFacts {
   /** What the user should read before a node starts. */
   readonly advice: readonly Advice[];
   readonly choices: Choices;
-  readonly requiredPython: string | undefined;
-  readonly expectedPython: PackagePlan['expectedPython'];
   /** Plans the same run with other options. */
   readonly replan: (changes: Omit<Changes, 'env' | 'command'>) => Promise<RunPlan>;
 }
@@ -79,15 +77,13 @@ export async function planRun(request: RunRequest, room?: Room): Promise<RunPlan
   }
   const requested = withNodeOptions(parsed.tasks[0] as TaskSpec, draft);
   const task = room === undefined ? requested : fitDefaultResources(requested, given, room);
-  const run: RunFacts = { project, task, wanted, data, packages: draft.packages, sources, leftOut };
+  const run: RunFacts = { project, task, wanted, data, dataPlaces, packages: draft.packages, sources, leftOut };
   const isLowered = task.cpus !== requested.cpus || task.memoryMiB !== requested.memoryMiB;
   return {
     ...run,
     submission: { ...parsed, tasks: [task] },
     advice: adviseBeforeRun({ ...run, draft, localData: parsed.localData }),
     choices: describeChoices(draft, task, isLowered, sources),
-    requiredPython: draft.packages.python,
-    expectedPython: draft.packages.expectedPython,
     replan: (changes) => planRun({ ...request, fields: { ...request.fields, ...changes } }, room),
   };
 }

@@ -4,7 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type Advice, type Changes, joinChanges, wrap } from '@synkti/client/terminal';
 import { UserError } from '@synkti/core/text/user-error';
 import { adviceText, formatChanges } from './correction.ts';
-import { adviseOnImports, changesForActive } from './dependencies/comparison.ts';
+import { adviseOnImports, changesForActive, fitOf } from './dependencies/comparison.ts';
 import type { LeftOut, ReplannableRun, RunFacts } from './diagnosis/rule.ts';
 import { possibleRefusals } from './inputs/left-out.ts';
 import { isWaived, openAdvice } from './waivers.ts';
@@ -50,8 +50,13 @@ export async function withNextAdvice(
 
 /** A wider project can ignore the paths that it was to send, and its dependency files can list the missing modules. */
 function inWider(one: Advice, { project, leftOut, packages }: ReplannableRun): Advice {
-  if (one.remedy === 'add-imports')
-    return (packages.comparison && adviseOnImports(packages.comparison)) ?? { text: one.text };
+  const { comparison } = packages;
+  if (one.remedy === 'add-imports' && comparison !== undefined) {
+    // No task has tried those files, while the user's environment is known to work.
+    if (comparison.environment?.prefix && fitOf(comparison) !== 'none')
+      return { ...one, changes: changesForActive(comparison.request) };
+    return adviseOnImports(comparison) ?? { text: one.text };
+  }
   const path = one.refusal?.without ?? '';
   const overlaps = ({ without, isOutput, names }: LeftOut): boolean =>
     isWaived([without], path) || (isWaived([path], without) && !isOutput && !names[0]?.startsWith('own '));

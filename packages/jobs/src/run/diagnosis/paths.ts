@@ -16,7 +16,7 @@ import { isPython } from '../inputs/code-text.ts';
 import { observesPython } from '../inputs/mentions.ts';
 import { CAUSES, isSafeToSend, refusalInside, refusalOutside } from '../inputs/missed-files.ts';
 import { isWaived } from '../waivers.ts';
-import type { FailedRun, FailureRule, PreflightCheck, RunFacts } from './rule.ts';
+import type { FailedRun, FailureRule, PreflightCheck } from './rule.ts';
 
 const MISSING_FILE =
   /no such file|not ?found|not exist|n't exist|non-existent|missing|cannot (open|find|create)|can't open|could ?n.t (find|open|read)|(unable|failed) to (open|find|load)|no rule to make|permission denied/i;
@@ -49,17 +49,13 @@ function pathsInErrors({ project, tail, wanted: { script = '' } }: FailedRun, er
   });
 }
 
-/** Returns the paths in the project at which the task gets local data. */
-const localDataPaths = ({ project, data }: RunFacts): string[] =>
-  data.filter(isLocalPath).flatMap((path) => pathIn(project.root, path) ?? []);
-
 /** Says why a file or folder of this machine was not sent, and how to send it. Returns null if the task has it. */
 export function adviseOnPath(failure: FailedRun, source: string): Advice | null {
   const { project } = failure;
   const path = relative(project.root, source);
   if (isAtOrBelow(path, '..'))
     return refusalOutside(project, relative(join(project.root, project.directory), source), source, 'the program uses');
-  if (project.has(path) || localDataPaths(failure).some((dataPath) => isAtOrBelow(path, dataPath))) return null;
+  if (project.has(path) || failure.dataPlaces.some((dataPath) => isAtOrBelow(path, dataPath))) return null;
   const entry = project.scan.entries.findLast((one) => isAtOrBelow(path, one.path));
   if (entry?.reason === 'folder-link') return adviseOnPath(failure, realpathSync(source));
   if (entry === undefined || !(entry.reason in CAUSES)) return null;
@@ -86,7 +82,7 @@ export const explainReadOnlyData: FailureRule = (failure) => {
     data,
     findings: { changedFile: changed },
   } = failure;
-  for (const dataPath of localDataPaths(failure)) {
+  for (const dataPath of failure.dataPlaces) {
     const top = join(root, dataPath);
     const named =
       changed === undefined ? pathsInErrors(failure, READ_ONLY) : [join(top, changed), join(dirname(top), changed)];

@@ -35,6 +35,7 @@ export interface RunFacts {
   readonly wanted: PackageRequest & RunOptions;
   /** The entries of `data` as the user wrote them. */
   readonly data: readonly string[];
+  readonly dataPlaces: readonly string[];
   readonly packages: PackagePlan;
   /** The command, and the files that it runs or reads. */
   readonly sources: readonly Source[];

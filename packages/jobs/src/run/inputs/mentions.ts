@@ -18,7 +18,7 @@ const PYTHON_COMMAND =
 const WRITING_COMMAND =
   /(>|\btee( -a)?|\s-o|\b(out(put)?|save|logs?|cache|tmp)([_-]?(dir(ectory)?|folder|path|file))?\s*[=: ])\s*["']?$|^\s*(mkdir|rm|touch|echo|printf)\s(?!.*\$\()/i;
 /** These open files through Python, or fail without them. Any library that is not listed counts as unsafe. */
-const STRICT_LIBRARY = /^(numpy|pandas|scipy|sklearn|matplotlib|torch(vision)?|PIL|yaml)$/;
+const STRICT_LIBRARY = /^(numpy|pandas|scipy|sklearn|matplotlib|torch(vision)?|PIL|yaml|tqdm|dotenv|django|flask)$/;
 const WRITING_CALL = /print|log|cat$|message|save|write|m(k|ake)_?dir|create|^(png|pdf)$/i;
 
 /** False if the task's Python does not run the observer: in a container, before 3.8, or without `site`. */
@@ -79,11 +79,8 @@ export function mentionsIn(draft: Draft, sources: readonly Source[]): Mention[] 
   const isOnlyPython = observes && code.length > 0 && code.every(isPython);
   const { imports, environment } = draft.packages.comparison ?? {};
   const kindOf = (module: string): Library =>
-    !imports?.all.includes(module)
-      ? 'observed'
-      : STRICT_LIBRARY.test(module) || !hasNativeCode(environment, module)
-        ? 'strict'
-        : 'native';
+    STRICT_LIBRARY.test(module) || !hasNativeCode(environment, module) ? 'strict' : 'native';
+  const kinds = new Map(imports?.all.map((module) => [module, kindOf(module)]));
   const all = sources.flatMap((source): Mention[] => {
     const { path: file, text } = source;
     if (!isPython(source)) {
@@ -98,7 +95,7 @@ export function mentionsIn(draft: Draft, sources: readonly Source[]): Mention[] 
       const back = draft.inputs.project.directory.split('/').flatMap((name) => (/^\.?$/.test(name) ? [] : '..'));
       return levels > 0 && folder.startsWith('..') ? ['*', ...back, folder].join('/') : undefined;
     };
-    const libraries = new Map(importedNames(text).map(([name, module]) => [name, kindOf(module)]));
+    const libraries = new Map(importedNames(text).map(([name, module]) => [name, kinds.get(module) ?? 'observed']));
     const found = literalsInPython(whole.replace(/^[ \t]*[!%].*/gm, ''), above, libraries);
     // SQL can also get the name of a database as a parameter.
     const attaches = found.some((one) => /^\s*attach\s.*\bas\s/is.test(one.text));
