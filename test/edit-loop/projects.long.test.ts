@@ -342,7 +342,7 @@ it.each(Object.entries(ADVISED))(
 
 it.each([
   ['import synkti.nothing', 'Do not install synkti'],
-  ['open(".e" + "nv")', 'add the line !/.env'],
+  ['open(".e" + "nv")', 'which can hold credentials'],
   ['open("nowhere")', 'exit code 1'],
 ])('advises no command for %s', async (code, text) => {
   lab.write({ 't.py': code, '.env': '', '.gitignore': '.env' });

@@ -78,9 +78,17 @@ export function inactiveEnvironment(root: string, interpreter: string | undefine
   return first.python === undefined ? askPython('', 'python3') : first;
 }
 
+/** One command can plan several times, and a Python behind a shim starts slowly. */
+const answers = new Map<string, string | undefined>();
+
 function askPython(prefix: string, program: string | undefined): Environment {
-  const stdout =
-    program && spawnSync(program, ['-E', '-c', PRINT_VERSION_AND_PATH], { encoding: 'utf8', timeout: 30_000 }).stdout;
+  const key = JSON.stringify([program, process.env.PATH]);
+  if (program && !answers.has(key))
+    answers.set(
+      key,
+      spawnSync(program, ['-E', '-c', PRINT_VERSION_AND_PATH], { encoding: 'utf8', timeout: 30_000 }).stdout,
+    );
+  const stdout = answers.get(key);
   const sites = stdout?.match(/^.*(site|dist)-packages$/gm) ?? [];
   return readSites(prefix, /^python (\d+\.\d+)/m.exec(stdout ?? '')?.[1], sites.filter(existsSync));
 }

@@ -144,8 +144,9 @@ export async function diagnose(run: ReplannableRun, lease: Lease): Promise<Advic
       changes: { memory: `${Math.ceil(run.task.memoryMiB / 512)}GiB` },
     };
   }
-  // What a program has printed before its first traceback did not end it.
-  const tail = log.slice(Math.max(0, log.indexOf('Traceback (most recent call last)')));
+  // What a program has printed before its first traceback did not end it, unless that is about a failed child.
+  const start = log.includes('CalledProcessError') ? 0 : log.indexOf('Traceback (most recent call last)');
+  const tail = log.slice(Math.max(0, start));
   const failure = { ...run, tail, findings: factsOf(lease) ?? findingsInTail(tail) };
   // The advice before a run would add the data that this correction removes.
   const dataAdvice = explainReadOnlyData(failure);

@@ -41,7 +41,7 @@ function wordsIn(text: string, file: string, observes: boolean): Mention[] {
             use: 'other' as const,
             isObserved: observes && PYTHON_COMMAND.test(command),
           }));
-        const isTested = /\s-[def] ["']?$|\b(find|ls|in)\s/.test(before) && !text.includes('mkdir');
+        const isTested = /\s-[def] ["']?$|(^|[\s(`])(find|ls|in)\s/.test(before) && !text.includes('mkdir');
         const use = WRITING_COMMAND.test(before) ? 'write' : isTested || word.includes('*') ? 'read' : 'other';
         const isObserved = observes && PYTHON_COMMAND.test(command) && use !== 'read' && !/<\s*$/.test(before);
         return { text: word.replaceAll('"', ''), file, use, isObserved };
