@@ -182,8 +182,10 @@ export const FILES = {
   'secret-for-env': [
     {
       files: { 'main.py': variable('"API_TOKEN"') },
-      shell: 'export API_TOKEN=open-sesame; exec < <(printf open-sesame)',
-      command: 'synkti run --local --env API_TOKEN main.py < /dev/null',
+      // The user types the value only when the command for secrets asks for it.
+      shell: `export API_TOKEN=open-sesame
+        synkti() { if [ "$1" = secrets ]; then printf open-sesame | command synkti "$@"; else command synkti "$@"; fi; }`,
+      command: 'synkti run --local --env API_TOKEN main.py',
       pastes: /secrets set|^synkti run .*--secret/,
     },
   ],
