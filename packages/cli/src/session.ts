@@ -23,11 +23,11 @@ export const printResult = ({ json }: CommandSession, result: object, text: () =
 export async function withSession<T>(
   flags: SessionFlags,
   work: (session: CommandSession) => Promise<T>,
-  { submits }: Pick<LocalOptions, 'submits'> = {},
+  local: Pick<LocalOptions, 'submits' | 'isBrief'> = {},
 ): Promise<T> {
   const suggest = (text: string): string => completeCommands(text, flags);
   const onNote = (text: string): void => writeError(`${wrapAroundCommands(suggest(text), 80).join('\n')}\n`);
-  const session = Object.assign(await openSession(flags, process.env, { askForCode: codePrompt(), submits, onNote }), {
+  const session = Object.assign(await openSession(flags, process.env, { askForCode: codePrompt(), ...local, onNote }), {
     json: flags.json === true,
     colors: colorsOf(flags),
     suggest,
@@ -43,6 +43,7 @@ export async function withSession<T>(
         writeError(`${name} ${Math.round(tookMs)} ms${ok ? '' : ' failed'}\n`);
       }
     }
+    if (local.isBrief && session.local?.isNew) await session.local.stopIfIdle();
     session.close();
   }
 }

@@ -152,7 +152,10 @@ export function register(program: Command): void {
       // This reports mistakes in the flags and the settings before a cluster is started or contacted.
       lineOfFlags(applyDefaults(flags, () => {}).flags, true);
       const stdin = readInput();
-      process.exitCode = await withSession(flags, (session) => run(session, words, flags, stdin), { submits: true });
+      process.exitCode = await withSession(flags, (session) => run(session, words, flags, stdin), {
+        submits: !flags.dryRun,
+        isBrief: flags.dryRun,
+      });
     });
 }
 

@@ -29,12 +29,16 @@ export interface LocalOptions {
   readonly submits?: boolean | undefined;
   /** False if a cluster that does not run must stay down. */
   readonly starts?: boolean | undefined;
+  /** True if the caller stops a cluster that it has started, as a dry run does. */
+  readonly isBrief?: boolean | undefined;
   /** The caller's interpreter, if it is not the one on the PATH. */
   readonly python?: string | undefined;
   readonly onNote?: ((text: string) => void) | undefined;
 }
 
 export interface LocalConnection extends RunningCluster {
+  /** True if none ran before this connection. */
+  readonly isNew?: boolean;
   /** False once the cluster has ended. */
   isOpen(): boolean;
   close(): void;
@@ -59,6 +63,7 @@ const MAX_ABSENCE_MS = 300;
 export async function openLocal({
   submits,
   starts,
+  isBrief,
   python: program,
   onNote,
 }: LocalOptions = {}): Promise<LocalConnection> {
@@ -69,9 +74,10 @@ export async function openLocal({
   const setup = { python: await callersPython(program), settings: readSettings(process.env, program, onNote) };
   for (let round = 1; ; round++) {
     const running = await connectLocal(files);
-    if (running === null && round === 1) onNote?.('Starting the local cluster. It ends after an idle hour.');
+    if (running === null && round === 1 && !isBrief)
+      onNote?.('Starting the local cluster. It ends after an idle hour.');
     // Another command may start the cluster first, so a new one is checked too.
-    const local = running ?? (await start(files, setup, onNote));
+    const local = running ?? { ...(await start(files, setup, onNote)), isNew: true };
     const reason = (isBusy: boolean): string | null =>
       reasonToRestart({ ...local, isBusy }, setup.python, VERSION, setup.settings);
     const difference = submits === true ? reason(false) : null;
