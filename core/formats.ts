@@ -69,6 +69,8 @@ export const FORMAT = {
   journalIndex: 1,
   /** S3 `logs/`: tasks/queue/reports/live-log.ts. */
   liveLog: 1,
+  /** S3 `logs/`: tasks/queue/reports/curves.ts. */
+  curves: 1,
   /** S3 `checkpoints/kept/`: tasks/queue/files/kept-files.ts. */
   keptFiles: 1,
   /** S3 `workdirs/`: tasks/queue/data/local-data.ts. */

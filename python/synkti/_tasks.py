@@ -150,6 +150,22 @@ class Task:
         results = [None if text is None else json.loads(text) for text in self._target.ask("results", id=self.id)]
         return results if is_array else results[0]
 
+    def series(self) -> dict[str, dict[str, list[Any]]]:
+        """Returns the history of the numbers that the program has passed to `synkti.report` so far, without waiting.
+
+        Each field has three lists of the same length: `step`, `time` in Unix seconds, and `value`. So
+        `pandas.DataFrame(task.series()["loss"])` is its curve. Long series are thinned. Not available for arrays.
+        """
+        self._single("series()")
+        return {
+            name: {
+                "step": one["step"],
+                "time": [ms / 1000 for ms in one["timeMs"]],
+                "value": [float(value) for value in one["value"]],
+            }
+            for name, one in self._target.ask("series", id=self.id).items()
+        }
+
     def log(self) -> str:
         """Returns the log of the latest attempt so far. For an array, each line starts with a task ID."""
         logs: list[tuple[str, str]] = self._target.ask("logs", id=self.id)

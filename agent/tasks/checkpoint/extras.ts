@@ -36,6 +36,8 @@ export class Extras {
   readonly home: FolderPaths;
   /** The raw names of the entries of the home folder that the latest snapshot has. */
   savedInHome: ReadonlySet<string> = new Set();
+  /** The time up to which the restored checkpoint has the reported work, if that is known. */
+  savedMs: number | undefined;
   readonly #options: ExtrasOptions;
   /** The contents that the latest snapshot has, in Base64. */
   #contents = new Map<bigint, FileInfo & { readonly content: string }>();
@@ -47,14 +49,19 @@ export class Extras {
   }
 
   /** None of the task's processes may be running yet. */
-  restore({ result, home = [] }: CheckpointDetails): void {
+  restore({ result, resultUs, home = [] }: CheckpointDetails): void {
     const write = (path: string, content: string, mode: number): void => {
       mkdirSync(dirname(path), { recursive: true });
       writeFileSync(path, content, { encoding: 'base64', flag: 'wx' });
       chmodSync(path, mode);
     };
     // The user of an image does not own the file. Nobody else can enter its folder.
-    if (result !== undefined) write(this.#options.resultPath, result, 0o666);
+    if (result !== undefined) {
+      write(this.#options.resultPath, result, 0o666);
+      // The time tells live-curves.ts that this is no new report.
+      setTime(this.#options.resultPath, resultUs ?? 0);
+    }
+    this.savedMs = result === undefined ? 0 : resultUs && resultUs / 1_000;
     for (const { path, content, mode, modifiedUs } of home) {
       write(join(this.home.checkpointFolder, path), content, mode);
       setTime(join(this.home.checkpointFolder, path), modifiedUs);
@@ -108,7 +115,7 @@ export class Extras {
   read(
     listed: readonly FileInfo[],
     modeOf: (file: FileInfo) => OpenMode | undefined,
-  ): Pick<CheckpointDetails, 'result' | 'home'> {
+  ): Pick<CheckpointDetails, 'result' | 'resultUs' | 'home'> {
     const earlier = this.#contents;
     this.#contents = new Map();
     const contentOf = (folder: FolderPaths, file: FileInfo): string | undefined => {
@@ -131,7 +138,7 @@ export class Extras {
     const file = statIn(folder, basename(this.#options.resultPath));
     const result =
       file && file.bytes <= MAX_RESULT_BYTES && modeOf(file) === undefined ? contentOf(folder, file) : undefined;
-    return { ...(result && { result }), ...(home.length > 0 && { home }) };
+    return { ...(result && { result, resultUs: Date.now() * 1_000 }), ...(home.length > 0 && { home }) };
   }
 }
 

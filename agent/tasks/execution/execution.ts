@@ -32,6 +32,7 @@ import type { Saver } from '../checkpoint/saver.ts';
 import { readDiskSpace } from '../files/disk-space.ts';
 import { appendSetupOutput } from '../inputs/workdir.ts';
 import { SharedModels } from '../models/shared-models.ts';
+import { LiveCurves } from '../output/live-curves.ts';
 import { Notes } from '../output/notes.ts';
 import { outputEvent } from '../output/output-event.ts';
 import type { Program, ProgramExit } from '../program/program.ts';
@@ -109,6 +110,8 @@ export class Execution {
   #saveRequests: SaveRequests | undefined;
   #versionTimer: NodeJS.Timeout | undefined;
   #monitor: Monitor | null = null;
+  #curves: LiveCurves | undefined;
+  readonly #createdMs = Date.now();
   /** The shortest timeout of all stop requests, or infinity if there has been none. */
   #stopTimeoutMs = Number.POSITIVE_INFINITY;
   #freeBytesAtStart = 0;
@@ -182,7 +185,8 @@ export class Execution {
   async save(seq: number, deadlineMs: number): Promise<SaveResult> {
     if (this.#options.spec.checkpoint?.isUnsaved) return NEEDLESS;
     if (this.#saver === null) return blocked('the task has no checkpoint folder, or has not started');
-    return (await Promise.all([this.#saver.save(seq, deadlineMs), this.#monitor?.saves?.beforeCommit()]))[0];
+    const saving = this.#saver.save(seq, deadlineMs);
+    return (await Promise.all([saving, this.#monitor?.saves?.beforeCommit(), this.#curves?.flush()]))[0];
   }
 
   /** Starts to upload the output folder, and reports the outcome as an event. */
@@ -245,7 +249,7 @@ export class Execution {
     await this.#finished;
     await this.#options.subject?.close();
     await this.#outputUpload;
-    await this.#streams.close();
+    await Promise.all([this.#streams.close(), this.#curves?.close()]);
     await this.#workFolder.close();
     this.#models.release();
     await this.#stopCheckpointWatch();
@@ -267,11 +271,12 @@ export class Execution {
     });
     this.#program = null;
     const wasStopped = this.#wasStopped;
+    const curvesStored = this.#curves?.close();
     await this.#monitor?.close(wasStopped);
     const noted = this.#workFolder.noteAfterEnd(this.#monitor !== null, exit.exitCode === 0 && !wasStopped);
     await this.#streams.finish(exit.exitCode, wasStopped);
     if (!wasStopped) {
-      await noted;
+      await Promise.all([noted, curvesStored]);
       // A client reads the notes for the last time when it sees the end. A drain has no time to wait for them.
       await this.#notes.flush();
     }
@@ -533,6 +538,9 @@ export class Execution {
     onEvent({ type: 'task-started', task, fencingToken, ...start, start: this.#inputs.timer.finish() });
     const { listWritten } = this.#workFolder;
     this.#monitor = new Monitor({ ...this.#options, ...this.#folders, task, program, checkpoints: saver, listWritten });
+    const isRestored = restored !== null || start.origin !== undefined;
+    const resume = { createdMs: this.#createdMs, isRestored, savedMs: this.#workFolder.extras.savedMs };
+    this.#curves = new LiveCurves({ ...this.#options, ...this.#folders, ...resume });
   }
 
   #foldersWithHome(home: string | undefined): ExecutionFolders & TaskFolders {

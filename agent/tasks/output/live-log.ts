@@ -1,12 +1,19 @@
 /** Copies the end of a running task's log to the bucket whenever it has changed: see core/tasks/queue/reports/live-log.ts. */
 import type { Transfer } from '@synkti/aws/transfer';
 import { liveLogKey } from '@synkti/core/tasks/queue/keys';
-import { LIVE_LOG_BYTES, liveLogDelayMs, liveLogHeader } from '@synkti/core/tasks/queue/reports/live-log';
+import {
+  LIVE_LOG_BYTES,
+  LOCAL_LOG_DELAY_MS,
+  liveLogDelayMs,
+  liveLogHeader,
+} from '@synkti/core/tasks/queue/reports/live-log';
 import { type Run, taskKey } from '@synkti/core/tasks/queue/task';
 import { messageOf } from '@synkti/core/text/error-message';
 import { SECOND_MS } from '@synkti/core/units';
 import type { Log } from '../../base/log.ts';
+import { serialQueue } from '../../base/serial-queue.ts';
 import { readRecent } from '../../drivers/log-file.ts';
+import type { RehearsalFolders } from '../../machine/config.ts';
 import { withDeadline } from '../bucket/requests.ts';
 
 export interface LiveLogOptions {
@@ -15,18 +22,24 @@ export interface LiveLogOptions {
   readonly logPath: string;
   readonly transfer: Pick<Transfer, 'put'>;
   readonly log: Log['write'];
+  readonly rehearsal?: RehearsalFolders;
 }
+
+/** The header changes whenever the body does. */
+type Copy = { readonly header: string; readonly body: Buffer };
 
 /** Where and when the copies of another log go, which is stored even while it is empty. */
 interface LogDestination {
   readonly key: string;
-  readonly delayMs: (runningMs: number) => number;
+  readonly delayMs?: (runningMs: number) => number;
+  /** Provides something else than a log. It returns null if the copy with the header `stored` is current. */
+  readonly read?: (stored: string) => Copy | null;
 }
 
 const UPLOAD_TIMEOUT_MS = 20 * SECOND_MS;
 
 /** Returns the body of the S3 object that holds the end of a log, and the header line with which it starts. */
-export async function readLiveCopy(logPath: string): Promise<{ readonly header: string; readonly body: Buffer }> {
+export async function readLiveCopy(logPath: string): Promise<Copy> {
   const { bytes, ...place } = await readRecent(logPath, LIVE_LOG_BYTES);
   const header = liveLogHeader(place);
   return { header, body: Buffer.concat([Buffer.from(header), bytes]) };
@@ -41,7 +54,8 @@ export class LiveLog {
   /** The header of the copy that the bucket has. An empty log needs none. */
   #stored = liveLogHeader({ part: 0, endByte: 0 });
   #hasWarned = false;
-  #scheduledUpload: Promise<void> | undefined;
+  /** An earlier copy must not replace a later one. */
+  readonly #enqueue = serialQueue();
 
   constructor(options: LiveLogOptions, other?: LogDestination) {
     this.#options = options;
@@ -56,9 +70,8 @@ export class LiveLog {
     this.#abortController.abort();
   }
 
-  /** Stores the last copy. It waits for an earlier one, which could otherwise replace it. */
+  /** Stores the last copy. */
   async finish(): Promise<void> {
-    await this.#scheduledUpload;
     clearTimeout(this.#timer);
     await this.upload();
     this.close();
@@ -68,12 +81,17 @@ export class LiveLog {
    * Uploads the end of the log if it has changed. It never rejects, because the task does not depend on the copy, and
    * the next one makes up for a failure.
    */
-  async upload(): Promise<void> {
+  upload(): Promise<void> {
+    return this.#enqueue(() => this.#upload());
+  }
+
+  async #upload(): Promise<void> {
     const { spec, fencingToken, logPath, transfer, log } = this.#options;
     const closed = this.#abortController.signal;
     try {
-      const { header, body } = await readLiveCopy(logPath);
-      if (header === this.#stored || closed.aborted) return;
+      const copy = this.#other?.read ? this.#other.read(this.#stored) : await readLiveCopy(logPath);
+      if (copy === null || copy.header === this.#stored || closed.aborted) return;
+      const { header, body } = copy;
       await withDeadline(UPLOAD_TIMEOUT_MS, closed, (signal) =>
         transfer.put(this.#other?.key ?? liveLogKey(spec, fencingToken), body, {
           contentType: 'text/plain; charset=utf-8',
@@ -90,9 +108,8 @@ export class LiveLog {
 
   #schedule(): void {
     if (this.#abortController.signal.aborted) return;
-    const delayMs = (this.#other?.delayMs ?? liveLogDelayMs)(performance.now() - this.#startedMs);
-    this.#timer = setTimeout(() => {
-      this.#scheduledUpload = this.upload().then(() => this.#schedule());
-    }, delayMs);
+    const usual = this.#options.rehearsal?.mountPoints == null ? liveLogDelayMs : () => LOCAL_LOG_DELAY_MS;
+    const delayMs = (this.#other?.delayMs ?? usual)(performance.now() - this.#startedMs);
+    this.#timer = setTimeout(() => void this.upload().then(() => this.#schedule()), delayMs);
   }
 }

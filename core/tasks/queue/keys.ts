@@ -20,6 +20,7 @@
  *     tasks/logs/<task>/<token>.setup[-reused]                 the same for the setup, or for one that had run before
  *     tasks/logs/<task>/<token>.notes                          what the node tells the user (reports/notes.ts)
  *     tasks/logs/<task>/<token>.result                         a result file that exceeds the lease (reports/result-file.ts)
+ *     tasks/logs/<task>/<token>.curves                         the history of the reported numbers (reports/curves.ts)
  *     tasks/logs/<task>/<token>.versions.<subject>.<digest>    the versions that the execution has used (../versions/pins.ts)
  *     tasks/logs/versions/<ID>/<subject>.<digest>.json         the versions of a submission (../versions/pins.ts)
  *     tasks/logs/idle/<instance>                               the tasks that are idle on a node (reports/idleness.ts)
@@ -119,6 +120,8 @@ export const notesKey = (task: Run, fencingToken: number): string => `${LOGS}${t
 
 /** One sentence on a slow step before or after the program, or an empty text. It means nothing once the execution has ended. */
 export const stepKey = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.step`;
+
+export const curvesKey = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.curves`;
 
 export const resultKey = (task: Run, fencingToken: number): string => `${LOGS}${taskKey(task)}/${fencingToken}.result`;
 

@@ -125,6 +125,8 @@ const DETAILS = {
   /** The content of SYNKTI_RESULT_FILE, and the files in the task's home folder: see agent/tasks/checkpoint/extras.ts. */
   result: optional(base64),
   home: optional(listOf(HOME_FILE)),
+  /** When the node read that result. Later reports are of work that the checkpoint lacks. */
+  resultUs: optional(microseconds),
   /** If no marker confirms the state, when the program was last able to write. This is absent if it had exited by itself. */
   cutOffUs: optional(microseconds),
 } satisfies Readers;

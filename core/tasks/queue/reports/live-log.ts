@@ -20,6 +20,9 @@ export const TRUNCATION_MARKER = '(truncated)\n';
 export const liveLogDelayMs = (runningMs: number): number =>
   Math.min(30 * SECOND_MS, Math.max(5 * SECOND_MS, runningMs / 2));
 
+/** The bucket of a local cluster costs nothing. */
+export const LOCAL_LOG_DELAY_MS = 2 * SECOND_MS;
+
 /** A user waits for the output of a setup, and a node runs few of them. */
 export const setupLogDelayMs = (runningMs: number): number => Math.min(30 * SECOND_MS, SECOND_MS + runningMs / 10);
 
