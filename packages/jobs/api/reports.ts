@@ -3,6 +3,17 @@
 export { withMissingImages } from '../src/status/missing-images.ts';
 export { withWaitingTasks } from '../src/status/waiting-tasks.ts';
 export { type Cost, costOf, dollarText } from '../src/tasks/reports/cost.ts';
+export {
+  findCurves,
+  hasLiveValues,
+  lineOf,
+  readCurves,
+  readCurvesAt,
+  readLatest,
+  readLatestAt,
+  reportedJson,
+  seriesJson,
+} from '../src/tasks/reports/curves.ts';
 export { type EndedTask, EndedTasks } from '../src/tasks/reports/ended.ts';
 export { downloadAdvice, endCause, failureCause, lacksPackages, splitNodeLines } from '../src/tasks/reports/failure.ts';
 export { idleWarnings, mayBeIdle, withIdleness } from '../src/tasks/reports/idle-tasks.ts';
@@ -32,6 +43,7 @@ export { withReportedUsage } from '../src/tasks/reports/reported-usage.ts';
 export {
   type FieldValue,
   fieldNames,
+  fieldsOfNumbers,
   fieldText,
   type ResultFields,
   type ResultRow,

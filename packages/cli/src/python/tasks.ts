@@ -22,7 +22,15 @@ import {
   type LiveOptions,
   openInspection,
 } from '@synkti/jobs/inspect';
-import { costOf, failureCause, pauseWarnings, readLog, readResultText } from '@synkti/jobs/reports';
+import {
+  costOf,
+  failureCause,
+  pauseWarnings,
+  readCurves,
+  readLog,
+  readResultText,
+  seriesJson,
+} from '@synkti/jobs/reports';
 import {
   adviseOnRun,
   chooseDefaultDownload,
@@ -98,6 +106,9 @@ export const TASK_METHODS = {
       if (resultProblem !== undefined) context.note(`${task.id} has no result: ${resultProblem}.`);
       return result === null ? null : (text ?? '').trim();
     }),
+
+  series: async (context: Context, { id }: Named): Promise<object> =>
+    seriesJson(await readCurves(context.store, (await find(context, id)).tasks[0] as TaskView)),
 
   logs: async (context: Context, { id }: Named): Promise<readonly (readonly [id: string, log: string])[]> =>
     inParallel((await find(context, id)).tasks, async (task) => [task.id, await readLog(context.store, task)] as const),

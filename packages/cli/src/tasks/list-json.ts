@@ -6,12 +6,22 @@ import { endedMs, nodeOf, type TaskView } from '@synkti/aws/tasks/view';
 import { visible } from '@synkti/core/text/printable';
 import { MIB } from '@synkti/core/units';
 import { leftBehindBy } from '@synkti/jobs/download';
-import { endCause, type TaskWithResult, withResults } from '@synkti/jobs/reports';
+import {
+  endCause,
+  hasLiveValues,
+  readLatest,
+  reportedJson,
+  type TaskWithResult,
+  withResults,
+} from '@synkti/jobs/reports';
 import type { Labels } from '@synkti/jobs/submit';
 import { writeWhole } from '../terminal.ts';
 
 /** A list below this size is printed at once, so that a failed request does not leave half of it. */
 const PIECE_CHARS = 32 * MIB;
+
+/** Programs poll the list, so a long queue must not cost requests for each of its tasks. */
+const MAX_REPORTED = 100;
 
 interface Listing {
   readonly tasks: readonly TaskView[];
@@ -28,8 +38,15 @@ export async function writeTasksJson(
   const [head, rest] = JSON.stringify({ format: 1, ...listing, tasks: [] }, null, 2).split('\n  "tasks": []');
   let piece = `${head}\n  "tasks": [`;
   let separator = '';
+  // Only `tasks list` has labels. The other lists are read for their results.
+  const latest = await readLatest(store, labels ? listing.tasks.filter(hasLiveValues).slice(0, MAX_REPORTED) : []);
   for await (const task of withResults(store, listing.tasks)) {
-    const json = { ...listJson(task, store.bucket), ...labels?.get(task.key) };
+    const numbers = latest.get(task.key);
+    const json = {
+      ...listJson(task, store.bucket),
+      reported: numbers && reportedJson(numbers),
+      ...labels?.get(task.key),
+    };
     piece += `${separator}\n${ExactJson.stringify(json, 2)}`.replaceAll('\n', '\n    ');
     separator = ',';
     if (piece.length < PIECE_CHARS) continue;

@@ -3,6 +3,7 @@ import { ExactJson } from '@synkti/aws/tasks/exact-json';
 import { withKeptSave } from '@synkti/aws/tasks/kept';
 import type { TaskView } from '@synkti/aws/tasks/view';
 import { reportsPause } from '@synkti/core/stored/tasks/pauses';
+import { latestOf } from '@synkti/core/tasks/queue/reports/curves';
 import { findTasks } from '@synkti/jobs';
 import { readNextStep } from '@synkti/jobs/continue';
 import { leftBehindBy, sampleKept } from '@synkti/jobs/download';
@@ -12,10 +13,13 @@ import {
   lateMs,
   missingModuleAdvice,
   pauseWarnings,
+  readCurves,
   readNotes,
   readResult,
   readVersions,
   readWaitReason,
+  reportedJson,
+  seriesJson,
   totalUsage,
   withIdleness,
   withReportedUsage,
@@ -88,7 +92,7 @@ export async function show(place: Records, ids: readonly string[], flags: Flags)
   const lastSave = await readLastSave(store, task, spec);
   const noticeWarning = live && (await readNoticeWarning(live, task, spec, lastSave));
   const usage = totalUsage(attempts, nowMs);
-  const notes = await readNotes(store, task);
+  const [notes, curves] = await Promise.all([readNotes(store, task), readCurves(store, task)]);
   const { result, resultProblem } = await readResult(store, task);
   if (session.json)
     writeJson({
@@ -96,6 +100,8 @@ export async function show(place: Records, ids: readonly string[], flags: Flags)
       values: task.values,
       result,
       resultProblem,
+      reported: reportedJson(latestOf(curves)),
+      series: seriesJson(curves),
       usage,
       waiting,
       lateMs: lateMs(task, spec, nowMs),
@@ -115,7 +121,7 @@ export async function show(place: Records, ids: readonly string[], flags: Flags)
       ...(resultProblem === undefined ? [] : [`The task has no result: ${resultProblem}.`]),
       ...missingModuleAdvice(task, spec),
     ];
-    const details = { warning: noticeWarning, waiting, notes: allNotes, result, kept: kept[0], lastSave };
+    const details = { warning: noticeWarning, waiting, notes: allNotes, result, curves, kept: kept[0], lastSave };
     const text = showText({ task, spec, cost, nowMs, bucket: store.bucket, ...details }, session.colors, options);
     writeOut(text + asParagraph(warning));
   }

@@ -17,6 +17,7 @@ import { leftOutText } from '@synkti/core/tasks/queue/files/kept-files';
 import { type UnchangedFiles, unchangedText } from '@synkti/core/tasks/queue/files/unchanged-files';
 import { optionFacts } from '@synkti/core/tasks/queue/input/task-options';
 import { keepsCheckpoints, resumePoint } from '@synkti/core/tasks/queue/leases';
+import type { Curves } from '@synkti/core/tasks/queue/reports/curves';
 import { excerptOf, withoutSecrets } from '@synkti/core/tasks/queue/reports/excerpt';
 import { idleSpan, idleText } from '@synkti/core/tasks/queue/reports/idleness';
 import type { Attempt, TaskSpec } from '@synkti/core/tasks/queue/task';
@@ -49,6 +50,7 @@ import {
 import { type Labels, labelsOf, type NoticeWarning } from '@synkti/jobs/submit';
 import type { Colors } from '../flags.ts';
 import { type Column, tableLines } from '../table.ts';
+import { curveLines } from './curves.ts';
 import { startFacts } from './start-facts.ts';
 import { keptSize } from './stored-files.ts';
 
@@ -79,6 +81,7 @@ export interface ShownTask {
   readonly waiting?: WaitReason | null;
   readonly notes?: readonly string[];
   readonly result?: ExactJson | null;
+  readonly curves?: Curves;
   readonly kept?: KeptSummary | undefined;
   readonly lastSave?: SaveCost | null;
 }
@@ -143,6 +146,7 @@ export function showText(shown: ShownTask, c: Colors, options: ShowOptions = {})
     const text = wrap(`Warning: ${warning.text}`, width).join('\n').replace('Warning:', c.yellow('Warning:'));
     lines.push('', text, ...warning.limits.flatMap((limit) => wrap(limit.text, width, '  ')));
   }
+  if (shown.curves) lines.push(...curveLines(shown.curves, task.state === 'done', width, c));
   if (attempts.length > 0) lines.push('', ...tableLines(attempts, attemptColumns(nowMs), width, c));
   const excerpt = excerptOf(lease);
   if (excerpt !== '') lines.push('', c.bold('Last lines of the log'), readableLog(excerpt).trimEnd());

@@ -2,7 +2,7 @@
 import { inParallel } from '@synkti/aws/parallel';
 import { isFinal, stateText, type TaskView } from '@synkti/aws/tasks/view';
 import { wrap } from '@synkti/client/terminal';
-import { checkpointPathOf, hasAutomaticCheckpoints } from '@synkti/core/tasks/queue/files/task-folders';
+import { checkpointPathOf, hasAutomaticCheckpoints, isProjectTask } from '@synkti/core/tasks/queue/files/task-folders';
 import type { TaskSpec } from '@synkti/core/tasks/queue/task';
 import { several } from '@synkti/core/text/format';
 import { printable } from '@synkti/core/text/printable';
@@ -46,6 +46,18 @@ export function freshStartAdvice({ task, folders, commandWith }: ContinueRequest
     'To start from the beginning',
     command ? { command } : { edit: 'leave out "continue"' },
   );
+}
+
+/** Says how a run goes on from the saved state of a task that is done, as for more epochs. Its arguments usually differ. */
+function buildOnAdvice({ task, name, commandWith }: ContinueRequest): string[] {
+  if (!isProjectTask(task)) return [];
+  const command = commandWith?.({
+    continue: undefined,
+    fromStart: undefined,
+    resultsFrom: [name],
+    without: ['state-check'],
+  });
+  return [`To go on from its results and its saved state:\n  ${command ?? `use results_from="${name}" instead`}`];
 }
 
 /**
@@ -106,7 +118,8 @@ export function refuseUnsuitableSource(request: ContinueRequest, old: readonly T
     throw refusal(`"${name}" is a single task, so an array cannot continue it.`, freshStartAdvice(request));
   }
   if (!isOldArray && old[0]?.state === 'done') {
-    throw refusal(`"${name}" is done, and only a failed or canceled task can continue.`, freshStartAdvice(request));
+    const problem = `"${name}" is done, and only a failed or canceled task can continue.`;
+    throw refusal(problem, ...buildOnAdvice(request), freshStartAdvice(request));
   }
   const variables = Object.keys(task.each ?? {}).sort();
   const oldVariables = old.map(({ values = {} }) => Object.keys(values).sort());

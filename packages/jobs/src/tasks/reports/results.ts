@@ -12,7 +12,9 @@ import {
 } from '@synkti/aws/tasks/result';
 import type { QueueStore } from '@synkti/aws/tasks/store';
 import type { TaskView } from '@synkti/aws/tasks/view';
+import type { Numbers } from '@synkti/core/tasks/queue/reports/curves';
 import { printable } from '@synkti/core/text/printable';
+import { readLatest } from './curves.ts';
 
 export interface TaskWithResult extends TaskView, FoundResult {}
 
@@ -81,15 +83,17 @@ export interface ResultRow {
   readonly problem: string | undefined;
 }
 
-/** Reads the results of the tasks, and returns the table row of each by `id.run`. */
+/** Returns the table row of each task by `id.run`: its result if it is done, and otherwise its latest numbers. */
 export async function readResultRows(
-  store: Pick<QueueStore, 'get'>,
+  store: Pick<QueueStore, 'get' | 'list' | 'copy'>,
   tasks: readonly TaskView[],
 ): Promise<ReadonlyMap<string, ResultRow>> {
   const rows = new Map<string, ResultRow>();
   for await (const { key, result, resultProblem } of withResults(store, tasks)) {
     rows.set(key, { fields: resultFields(result), problem: resultProblem });
   }
+  for (const [key, numbers] of await readLatest(store, tasks))
+    rows.set(key, { fields: fieldsOfNumbers(numbers), problem: undefined });
   return rows;
 }
 
@@ -114,13 +118,16 @@ export function summarizeResult({ state, lease }: TaskView): ResultSummary | und
  */
 export function resultFields(result: ExactJson | null): ResultFields {
   const fields = new Map<string, FieldValue>();
-  result?.visitLeaves((name, leaf) => {
-    // Long names often differ only at their end.
-    const label = name.length > MAX_TEXT ? `...${name.slice(3 - MAX_TEXT)}` : name || 'result';
-    return fields.set(shortText(label), fieldValue(leaf)).size < MAX_FIELDS;
-  });
+  result?.visitLeaves((name, leaf) => fields.set(labelOf(name), fieldValue(leaf)).size < MAX_FIELDS);
   return fields;
 }
+
+export const fieldsOfNumbers = (numbers: Numbers): ResultFields =>
+  new Map([...numbers].map(([name, value]) => [labelOf(name), value]));
+
+/** Long names often differ only at their end. */
+const labelOf = (name: string): string =>
+  shortText(name.length > MAX_TEXT ? `...${name.slice(3 - MAX_TEXT)}` : name || 'result');
 
 function fieldValue(leaf: Leaf): FieldValue {
   if (typeof leaf !== 'object') return typeof leaf === 'number' ? leaf : shortText(String(leaf));
