@@ -164,7 +164,8 @@ await synthesize();
 await mkdir(join(dist, 'embedded'), { recursive: true });
 for (const name of EMBEDDED_NAMES) await writeFile(join(dist, 'embedded', name), embeddedFile(name));
 await copyFile(join(root, PLOTLY, 'plotly-basic.min.js'), join(dist, 'plotly-basic.min.js'));
-packages.add(PLOTLY);
+// The script of the live page contains uPlot.
+packages.add(PLOTLY).add('node_modules/uplot');
 const folders = [...packages].sort();
 await rm(join(dist, 'NOTICES.txt'), { force: true });
 await writeFile(join(dist, 'NOTICES.txt'), await notices(folders));

@@ -137,7 +137,8 @@ export interface PictureParts {
     readonly stageText: string;
     readonly desired: number;
     readonly serving: number;
-    readonly spot: number;
+    /** This is null for the local cluster, whose node is the user's machine. */
+    readonly spot: number | null;
     readonly onDemand: number;
     readonly partitioned: boolean;
     /** The page can act on nodes. */

@@ -125,11 +125,48 @@ export interface LogCard {
   readonly notes: readonly string[];
 }
 
+interface CommandCard {
+  readonly name: string;
+  readonly text: string;
+}
+
+/** One reported field. A value that is not finite is a text, such as `NaN`. */
+export interface ChartCard {
+  readonly id: string;
+  readonly name: string;
+  readonly axis: 'step' | 'seconds';
+  readonly lines: readonly {
+    readonly task: string;
+    readonly x: readonly number[];
+    readonly y: readonly (number | string)[];
+    /** Where the task has resumed after an interruption. */
+    readonly resumes: readonly number[];
+  }[];
+}
+
+/** A task in the view of its array. */
+export interface RunCard {
+  readonly id: string;
+  readonly state: TaskState;
+  /** Its values in the sweep, and its latest numbers. */
+  readonly text: string;
+  readonly commands: readonly CommandCard[];
+}
+
+export interface CurvesCard {
+  readonly charts: readonly ChartCard[];
+  /** It is empty in the view of one task. */
+  readonly runs: readonly RunCard[];
+  readonly note: string;
+}
+
+/** The view of a task or an array. */
 export interface TaskDetails {
   readonly row: TaskRow;
   readonly facts: readonly (readonly [name: string, value: string])[];
-  /** Both are null if the task has not run yet. */
+  /** Both are null for an array, and if the task has not run yet. */
   readonly timeline: TimelineCard | null;
   readonly log: LogCard | null;
-  readonly commands: readonly { readonly name: string; readonly text: string }[];
+  readonly curves: CurvesCard;
+  readonly commands: readonly CommandCard[];
 }

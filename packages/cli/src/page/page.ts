@@ -36,7 +36,7 @@ export async function openClusterPage({
   signal,
   write = writeOut,
 }: ClusterPageOptions): Promise<void> {
-  const poller = new ClusterPoller(flags);
+  const poller = new ClusterPoller(flags, everyMs);
   let intervalMs = everyMs;
   let waking = new AbortController();
   const wake = (): void => waking.abort();
@@ -71,7 +71,10 @@ export async function openClusterPage({
     }).catch((error: unknown) => {
       throw portProblem(error, port);
     });
-    report({ url: server.url, cluster: view.spec.cluster, region: view.region }, openedText(server.url, view, colors));
+    report(
+      { url: server.url, cluster: view.spec.cluster, region: view.region },
+      openedText(server.url, view, flags, colors),
+    );
     while (!signal.aborted) {
       const inMs = lookedMs + intervalMs - Date.now();
       if (server.watchers() === 0) await sleep(DAY_MS);
@@ -107,10 +110,15 @@ export async function openClusterPage({
   }
 }
 
-function openedText(url: string, { spec, region, slots }: ClusterView, colors: Colors): string {
+function openedText(
+  url: string,
+  { spec, region, slots }: ClusterView,
+  { local }: ClusterFlags,
+  colors: Colors,
+): string {
   const serving = slots.filter(({ state }) => state === 'serving').length;
   return [
-    `${colors.bold(spec.cluster)} in ${region}: ${serving} of ${countText(spec.desired, 'slot')} serve.`,
+    `${colors.bold(spec.cluster)} ${local === true ? 'on this machine' : `in ${region}`}: ${serving} of ${countText(spec.desired, 'slot')} serve.`,
     `Open ${colors.bold(url)}\nThe page changes nothing. Press Ctrl-C to stop it.\n`,
   ].join('\n');
 }

@@ -11,8 +11,8 @@ import { Tour } from './tour.ts';
 
 /** The incident whose steps the page shows. */
 let selected: IncidentCard | null = null;
-/** The incident that the user clicked. */
-let pickedId: string | null = null;
+/** The incident that the user clicked, and all that the page knew then. A new one ends the choice. */
+let pick: { readonly id: string; readonly known: readonly string[] } | null = null;
 /** The incident that the page chose by itself. The page stays with it until it is over. */
 let followedId: string | null = null;
 let tour: Tour | null = null;
@@ -56,7 +56,8 @@ function chooseIncident(): IncidentCard | null {
   // A finished tour stays on the page until the next incident.
   if (tour?.isFinished(selected) && newest?.id !== selected?.id) tour = null;
   if (tour !== null) return tour.findIncident();
-  const picked = incidents.find(({ id }) => id === pickedId);
+  if (incidents.some(({ id }) => pick?.known.includes(id) === false)) [pick, followedId] = [null, null];
+  const picked = incidents.find(({ id }) => id === pick?.id);
   if (picked !== undefined) return picked;
   const followed = incidents.find(({ id }) => id === followedId);
   if (followed !== undefined && !isOver(followed)) return followed;
@@ -99,7 +100,7 @@ export function tickIncident(): void {
 }
 
 function pickIncident(id: string): void {
-  pickedId = id;
+  pick = { id, known: parts.incidents.map((incident) => incident.id) };
   endTour();
 }
 

@@ -51,7 +51,7 @@ function drawChange({ nodes, gone, parts: changed }: Change): void {
   if (changed.axis !== undefined) drawCharts();
   if (changed.axis) markers.draw();
   if (changed.incidents || changed.head || changed.issues !== undefined) drawIncidents();
-  else if (changed.traffic) drawResult();
+  else if (changed.traffic || nodes.length + gone.length > 0) drawResult();
   if (changed.lines) drawLog();
   const selected = selectedNode()?.card;
   if (selected !== undefined && nodes.includes(selected)) drawDetails(selected);

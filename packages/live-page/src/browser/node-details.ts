@@ -26,10 +26,13 @@ export function drawDetails(card: NodeCard): void {
 }
 
 function listFacts(card: NodeCard): Fact[] {
-  const facts: Fact[] = [
-    ['pool', `${card.pool} in ${card.zone}`],
-    ['capacity type', card.capacityType],
-  ];
+  const facts: Fact[] =
+    parts.head.spot === null
+      ? []
+      : [
+          ['pool', `${card.pool} in ${card.zone}`],
+          ['capacity type', card.capacityType],
+        ];
   if (card.requests !== null) facts.push(['requests', numberText(card.requests)]);
   facts.push(...(card.facts ?? []));
   if (card.seenBy !== null) {

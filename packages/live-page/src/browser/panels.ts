@@ -11,6 +11,7 @@ export function drawHeader(): void {
   setText(element('stage'), stageText);
   setText(element('serving'), `${serving} of ${desired}`);
   element('serving').classList.toggle('bad', serving < desired && stage !== 'booting');
+  element('capacity-box').hidden = spot === null;
   setText(element('capacity'), `${spot} spot`);
   setText(element('on-demand'), onDemand > 0 ? `${onDemand} on-demand` : '');
 

@@ -1,8 +1,9 @@
 /** Draws the steps of one incident below the timeline, each with its time and an explanation. */
 import { SECOND_MS } from '@synkti/core/units';
-import { type IncidentCard, STEPS, type StepLine } from '../picture.ts';
+import { type IncidentCard, STEPS, type StepLine, type StepName } from '../picture.ts';
 import { append, element, KeyedList, setText } from './dom.ts';
 import { numberText, secondsText } from './format.ts';
+import { allNodes } from './nodes.ts';
 import { parts } from './state.ts';
 import type { Tour } from './tour.ts';
 
@@ -15,6 +16,9 @@ interface StepRow {
 }
 
 const AFTER_TOUR = 'Now press K on another node. It fails without notice, and its peers replace it.';
+
+/** Only the lost node itself can take these steps. */
+const OWN_STEPS: readonly StepName[] = ['drained and stopped', 'tasks stopped', 'workloads stopped'];
 
 const list = new KeyedList<StepRow & { readonly isCurrent: boolean }>(element('steps'), () => {
   const item = append(element('steps'), 'li');
@@ -60,12 +64,22 @@ function titleText(incident: IncidentCard | null, tour: Tour | null): string {
 }
 
 function listRows(incident: IncidentCard, tour: Tour | null): StepRow[] {
+  const node = [...allNodes()].find(({ card }) => card.id === incident.node)?.card;
+  const isGone = node === undefined || node.condition === 'dead' || node.condition === 'ended';
   const rows = incident.steps.map((step, id): StepRow => {
     const { name, afterMs } = step;
     if (afterMs !== null && (tour === null || tour.hasRevealed(id))) {
       return { id, name, isDone: true, time: timeText(step, afterMs), explanation: step.explanation ?? STEPS[name] };
     }
     if (tour !== null) return { id, name, isDone: false, time: '', explanation: '' };
+    if (isGone && OWN_STEPS.includes(name))
+      return {
+        id,
+        name,
+        isDone: false,
+        time: 'not reported',
+        explanation: 'The node ended before it reported this step.',
+      };
     return { id, name, isDone: false, time: 'not yet', explanation: STEPS[name] };
   });
   if (tour === null || parts.traffic === null) return rows;

@@ -1,6 +1,7 @@
-/** Draws the view of one task: its timeline, its log, and its facts. */
+/** Draws the view of one task: its curves, its timeline, its log, and its facts. */
 import type { LogCard, TaskDetails } from '../task-cards.ts';
 import { drawCommands } from './commands.ts';
+import { drawCurves } from './curves.ts';
 import { append, element, setText } from './dom.ts';
 import { parts } from './state.ts';
 import { drawState } from './task-table.ts';
@@ -18,11 +19,12 @@ export function clearTask(id: string): void {
   setText(element('task-name'), id);
   setText(element('task-reason'), 'Reading the task.');
   for (const part of ['task-state', 'story-of-task', 'task-parts']) element(part).hidden = true;
+  drawCurves({ charts: [], runs: [], note: '' });
   drawnExecution = null;
 }
 
 export function drawTask(
-  { row, facts, timeline, log, commands }: TaskDetails,
+  { row, facts, timeline, log, curves, commands }: TaskDetails,
   pick: (execution: number) => void,
 ): void {
   setText(element('task-name'), row.aside === '' ? row.name : `${row.name}, ${row.aside}`);
@@ -32,7 +34,10 @@ export function drawTask(
   for (const part of ['task-state', 'task-parts']) element(part).hidden = false;
   element('story-of-task').hidden = timeline === null;
   if (timeline !== null) drawTimeline(timeline, log?.execution ?? null, pick);
+  element('output').hidden = row.kind === 'array';
   drawLog(log);
+  // Commands reach a rehearsal only if it runs with --keep.
+  drawCurves(parts.head.acts ? { ...curves, runs: curves.runs.map((run) => ({ ...run, commands: [] })) } : curves);
 
   const json = JSON.stringify([facts, commands]);
   if (json === drawnFacts) return;
@@ -43,7 +48,6 @@ export function drawTask(
     append(list, 'dt', name);
     append(list, 'dd', value);
   }
-  // Commands reach a rehearsal only if it runs with --keep.
   drawCommands(element('task-commands'), parts.head.acts ? [] : commands);
 }
 

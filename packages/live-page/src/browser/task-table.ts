@@ -89,6 +89,7 @@ function handleKey(event: KeyboardEvent): void {
   const places: Record<string, number> = { ArrowDown: at + 1, ArrowUp: at - 1, Home: 0, End: all.length - 1 };
   const expanded = all[at]?.getAttribute('aria-expanded');
   if (event.key === 'ArrowUp' && at === 0) focusHead();
+  else if (event.key === 'Enter' && event.shiftKey && all[at]?.value) actions.open(all[at].value);
   else if (event.key in places) all[places[event.key] ?? at]?.focus();
   else if (event.key === (expanded === 'true' ? 'ArrowLeft' : 'ArrowRight') && expanded !== null) all[at]?.click();
   else return;
@@ -149,11 +150,15 @@ function createMore({ row: { name } }: Line): ItemView<Line> {
 function createRow({ row: { kind, name } }: Line): ItemView<Line> {
   const root = append(body, 'tr', '', kind);
   const cell = (className: string): HTMLElement => append(root, 'td', '', className);
-  const button = appendButton(cell('name'));
+  const nameCell = cell('name');
+  const button = appendButton(nameCell);
   button.value = name;
   button.tabIndex = -1;
   append(button, 'b', name);
   const aside = append(button, 'small');
+  // The keyboard reaches this with Shift+Enter on the row, so that each row stays one stop.
+  const link =
+    kind === 'array' ? Object.assign(append(nameCell, 'a', 'Curves'), { href: `#task=${name}`, tabIndex: -1 }) : null;
   const state = append(cell('state'), 'span');
   const progress = cell('progress');
   const bar = append(progress, 'span', '', 'bar');
@@ -162,10 +167,12 @@ function createRow({ row: { kind, name } }: Line): ItemView<Line> {
   const [interruptions, cost] = [cell('interruptions'), cell('cost')];
   const results: HTMLElement[] = [];
   const reason = append(cell('reason'), 'span');
-  root.addEventListener('click', ({ target }) => {
+  root.addEventListener('click', (event) => {
+    const { target } = event;
+    event.preventDefault();
     // Selecting text ends with a click, which must not take the user away from the text that they want to copy.
     if (!button.contains(target as Node) && getSelection()?.isCollapsed === false) return;
-    if (kind === 'array') actions.toggle(name);
+    if (kind === 'array' && target !== link) actions.toggle(name);
     else actions.open(name);
   });
   return {

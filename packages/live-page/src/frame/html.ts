@@ -18,7 +18,7 @@ export const pageHtml = (script: string): string => `<!doctype html>
 <header>
 <div class="brand"><h1>Synkti <span id="title"></span></h1><p id="stage" class="soft">connecting</p></div>
 <dl id="figures" class="figures">
-<div><dt>capacity</dt><dd><span id="capacity">-</span> <small id="on-demand"></small></dd></div>
+<div id="capacity-box"><dt>capacity</dt><dd><span id="capacity">-</span> <small id="on-demand"></small></dd></div>
 <div id="p99-box" hidden><dt>p99 latency</dt><dd id="p99">-</dd></div>
 <div id="tasks-box" hidden><dt>tasks</dt><dd><span id="tasks">-</span> <small id="tasks-rest"></small></dd></div>
 </dl>
@@ -30,11 +30,18 @@ export const pageHtml = (script: string): string => `<!doctype html>
 <div id="filters"><div id="states" role="group" aria-label="Show the tasks in one state"></div><input id="search" type="search" placeholder="Find an ID or a value" aria-label="Find an ID or a value" maxlength="${MAX_SEARCH}"></div></div>
 <div id="task-scroll"><table id="task-table" aria-labelledby="work-title"><thead><tr id="task-head"></tr></thead><tbody id="task-rows"></tbody></table></div>
 <p id="task-note" class="soft"></p>
-<p id="keys-tasks" class="keys soft"><kbd>↑</kbd><kbd>↓</kbd> select <kbd>Enter</kbd> open a task, unfold an array, or sort by a heading <kbd>Esc</kbd> back</p>
+<p id="keys-tasks" class="keys soft"><kbd>↑</kbd><kbd>↓</kbd> select <kbd>Enter</kbd> open a task, unfold an array, or sort by a heading <kbd>Shift</kbd>+<kbd>Enter</kbd> an array's curves <kbd>Esc</kbd> back</p>
 </div>
 <div id="task" hidden>
 <div class="row"><button id="back" type="button">← All tasks</button><h2 id="task-name" tabindex="-1"></h2><span id="task-state"></span></div>
 <p id="task-reason"></p>
+<div id="curves" role="group" aria-label="Reported values" hidden>
+<div id="charts"></div>
+<p id="curves-legend" class="legend soft"><span>▲ resumed after an interruption</span><span>✕ NaN or Infinity</span></p>
+<p id="curves-note" class="soft"></p>
+<ul id="runs" aria-label="Tasks. Select one to see its commands."></ul>
+<div id="run" hidden><a id="run-link" href="/"></a><ul id="run-commands" aria-label="Commands for the selected task"></ul></div>
+</div>
 <figure id="story-of-task" aria-labelledby="task-summary">
 <h3 id="task-summary"></h3>
 <div id="executions"><div id="task-grid" aria-hidden="true"></div><ol id="execution-list" aria-label="Executions. Select one to see its log."></ol></div>

@@ -44,7 +44,7 @@ interface Kept<T> {
 }
 
 export class ClusterPoller {
-  readonly tasks = new ClusterTasks();
+  readonly tasks: ClusterTasks;
   readonly #flags: ClusterAccess;
   #cluster: string | null = null;
   #session: Session | null = null;
@@ -53,8 +53,9 @@ export class ClusterPoller {
   readonly #traffic = new TrafficPoller();
   readonly #reports = new Map<string, Report | null>();
 
-  constructor(flags: ClusterAccess) {
+  constructor(flags: ClusterAccess, everyMs = Number.POSITIVE_INFINITY) {
     this.#flags = flags;
+    this.tasks = new ClusterTasks(everyMs);
   }
 
   /** Null: no session is open. */

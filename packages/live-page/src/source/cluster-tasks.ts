@@ -19,8 +19,9 @@ import type { DetailsQuery, TableQuery, TaskDetails, TaskTable } from '../task-c
 import { NO_TASK_PARTS, type TaskAnswers, TaskBoard, type TaskParts } from '../tasks/board.ts';
 import { CachedStore } from '../tasks/cached-store.ts';
 
-/** A short queue needs four list requests, and is therefore polled every 10 s. */
+/** A short queue needs four list requests, and is polled every 10 s, or as often as the nodes if that is more often. */
 const MS_PER_LIST = 2_500;
+const SHORT_QUEUE_LISTS = 4;
 const MAX_INTERVAL_MS = MINUTE_MS;
 /** Missing permissions rarely change soon. */
 const DENIED_MS = 5 * MINUTE_MS;
@@ -38,8 +39,14 @@ export class ClusterTasks implements TaskAnswers {
   /** Why the tasks are not readable. */
   #unseen: Unseen | null = null;
   #nextMs = 0;
+  #readMs = 0;
+  readonly #msPerList: number;
   #prices = { book: NO_PRICES, pools: new Set<string>(), fromMs: 0, readMs: 0 };
   #room: { readonly version: number; readonly value: Promise<Room | null> } | null = null;
+
+  constructor(everyMs: number) {
+    this.#msPerList = Math.min(MS_PER_LIST, everyMs / SHORT_QUEUE_LISTS);
+  }
 
   /** Returns why the tasks are not readable, or null. Never rejects. @param failed called with errors of AWS */
   async poll(session: Session, spec: Spec, nowMs: number, failed: (error: unknown) => void): Promise<Unseen | null> {
@@ -56,8 +63,8 @@ export class ClusterTasks implements TaskAnswers {
     try {
       const before = store.lists;
       await board.poll();
-      this.#unseen = null;
-      this.#nextMs = board.isBehind ? 0 : nowMs + Math.min(MAX_INTERVAL_MS, (store.lists - before) * MS_PER_LIST);
+      [this.#unseen, this.#readMs] = [null, nowMs];
+      this.#nextMs = board.isBehind ? 0 : nowMs + Math.min(MAX_INTERVAL_MS, (store.lists - before) * this.#msPerList);
     } catch (error) {
       failed(error);
       this.#unseen = { what: 'tasks', why: session.explain(error).message };
@@ -71,7 +78,7 @@ export class ClusterTasks implements TaskAnswers {
   }
 
   partsFor(view: ClusterView): TaskParts {
-    return this.#current?.board.partsFor(view) ?? NO_TASK_PARTS;
+    return this.#current === null ? NO_TASK_PARTS : { ...this.#current.board.partsFor(view), tasksMs: this.#readMs };
   }
 
   table(query: TableQuery, complete: (text: string) => string): Promise<TaskTable> {

@@ -70,13 +70,14 @@ export function pictureOf(state: PageState, nowMs: number): Picture {
   const { view, tasks, board, traffic, removedNodes, losses, lines } = state;
   const shown = nodeCards(view);
   const gone = removedNodes.map(({ row, announced }) => nodeCard(row, announced ? 'ended' : 'dead', view, null));
-  const nodes = [...shown, ...gone].slice(0, MAX_NODES);
+  const isLocal = state.flags.local === true;
+  const nodes = [...shown, ...gone].slice(0, MAX_NODES).map((card) => (isLocal ? asLocal(card) : card));
   return {
     nowMs,
     nodes,
     parts: {
       head: headOf(state),
-      zones: zonesOf(view, nodes),
+      zones: isLocal ? [{ name: THIS_MACHINE, pools: [], reclaimed: false }] : zonesOf(view, nodes),
       traffic: traffic?.card ?? null,
       axis: axisCard(state),
       tasks,
@@ -91,6 +92,11 @@ export function pictureOf(state: PageState, nowMs: number): Picture {
     },
   };
 }
+
+const THIS_MACHINE = 'this machine';
+
+/** The emulator gives the user's machine a zone and a market, which mean nothing to the user. */
+const asLocal = (card: NodeCard): NodeCard => ({ ...card, zone: THIS_MACHINE, label: card.label.replace(/;.*/, '') });
 
 /** CloudWatch data is late, so the latest numbers of healthy nodes come from the polls. */
 function axisCard({ view, traffic, healthy }: PageState): AxisCard {
@@ -246,7 +252,13 @@ function poolTexts(pools: readonly PoolRow[]): string[] {
   return rest > 0 ? [...texts, `${rest} more`] : texts;
 }
 
-function stageOf({ view, board, everyMs, trouble }: PageState): Pick<PictureParts['head'], 'stage' | 'stageText'> {
+function stageOf({
+  view,
+  board,
+  tasksMs,
+  everyMs,
+  trouble,
+}: PageState): Pick<PictureParts['head'], 'stage' | 'stageText'> {
   const [seen, every] = [`${timeText(view.atMs).slice(11)} UTC`, elapsedText(everyMs)];
   // The trouble can end with a command, which needs a line of its own.
   if (trouble !== null)
@@ -254,27 +266,35 @@ function stageOf({ view, board, everyMs, trouble }: PageState): Pick<PicturePart
   // After an error, the table keeps the tasks of an earlier poll.
   const unseen = board === null ? undefined : view.unseen.find(({ what }) => what === 'tasks');
   if (unseen !== undefined) return { stage: 'trouble', stageText: `It cannot update the tasks. ${unseen.why}` };
-  return { stage: 'live', stageText: `Updated at ${seen}. Updates every ${every}.` };
+  // A long queue is read less often than the nodes.
+  const isBehind = tasksMs !== undefined && view.atMs - tasksMs >= everyMs;
+  const tasks = isBehind ? `, and the tasks at ${timeText(tasksMs).slice(11)}` : '';
+  return { stage: 'live', stageText: `Updated at ${seen}${tasks}. Updates every ${every}.` };
 }
 
 function headOf(state: PageState): PictureParts['head'] {
   const { view, tasks, endpoint, flags } = state;
   const { spec, spot, onDemand } = view;
+  const isLocal = flags.local === true;
+  // Nothing can replace the user's machine.
+  const moves = [
+    { name: 'drain the node', text: 'synkti drain {id}' },
+    { name: 'launch a replacement, then drain the node', text: 'synkti replace {id}' },
+  ];
+  const commands = [...(isLocal ? [] : moves), { name: 'show its agent log', text: 'synkti logs {id}' }];
   return {
-    title: `${spec.cluster} ${view.region}${endpoint === null ? '' : ` at ${endpoint}`}`,
+    title: isLocal
+      ? `on ${THIS_MACHINE}`
+      : `${spec.cluster} ${view.region}${endpoint === null ? '' : ` at ${endpoint}`}`,
     ...stageOf(state),
     desired: spec.desired,
     serving: healthySlots(view),
-    spot,
+    spot: isLocal ? null : spot,
     onDemand,
     partitioned: false,
     acts: false,
-    commands: [
-      { name: 'drain the node', text: completeCommands('synkti drain {id}', flags) },
-      { name: 'launch a replacement, then drain the node', text: completeCommands('synkti replace {id}', flags) },
-      { name: 'show its agent log', text: completeCommands('synkti logs {id}', flags) },
-    ],
-    figures: figuresOf(view, tasks !== null),
+    commands: commands.map(({ name, text }) => ({ name, text: completeCommands(text, flags) })),
+    figures: isLocal ? [] : figuresOf(view, tasks !== null),
   };
 }
 

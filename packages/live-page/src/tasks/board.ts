@@ -34,8 +34,9 @@ import type { PictureParts, TasksCard } from '../picture.ts';
 import type { DetailsQuery, StateCounts, TableQuery, TaskDetails, TaskTable } from '../task-cards.ts';
 import { BoardAdvice } from './advice.ts';
 import type { CachedStore } from './cached-store.ts';
-import { DetailsReader, detailsOf } from './details.ts';
-import { countStates, groupTasks, type RowSources, type TaskGroup, tableRows, taskRow } from './table.ts';
+import { BoardCurves } from './curves.ts';
+import { arrayDetailsOf, DetailsReader, detailsOf, drawnTasks } from './details.ts';
+import { arrayRow, countStates, groupTasks, type RowSources, type TaskGroup, tableRows, taskRow } from './table.ts';
 
 export interface BoardSource {
   readonly store: CachedStore;
@@ -54,7 +55,10 @@ export interface TaskAnswers {
   details(query: DetailsQuery, complete: (text: string) => string): Promise<TaskDetails>;
 }
 
-export type TaskParts = Pick<PictureParts, 'tasks' | 'board'>;
+export interface TaskParts extends Pick<PictureParts, 'tasks' | 'board'> {
+  /** When the tasks of a cluster were last read. */
+  readonly tasksMs?: number;
+}
 
 export const NO_TASK_PARTS: TaskParts = { tasks: null, board: null };
 
@@ -89,6 +93,7 @@ export class TaskBoard implements TaskAnswers {
   readonly #results = new BoardResults();
   readonly #ended = new EndedTasks();
   readonly #advice: BoardAdvice;
+  readonly #curves: BoardCurves;
   #queue = EMPTY;
   #view: ClusterView | null = null;
   #polls = 0;
@@ -97,6 +102,7 @@ export class TaskBoard implements TaskAnswers {
     this.#source = source;
     this.#reader = queueReader(source.store, source.leaseMs);
     this.#advice = new BoardAdvice(source.store, source.leaseMs);
+    this.#curves = new BoardCurves(source.store);
     this.#details = new DetailsReader(source.store);
   }
 
@@ -117,6 +123,7 @@ export class TaskBoard implements TaskAnswers {
       tasks.set(task.id, latestOf(tasks.get(task.id) ?? task, task));
     }
     await this.#results.update(this.#source.store, tasks.values(), nowMs);
+    await this.#curves.poll([...tasks.values()], nowMs);
     const attempts = [...tasks.values()].flatMap(({ lease }) => lease?.attempts ?? []);
     const prices = await this.#source.prices(attempts, nowMs);
     const [groups, counts] = [groupTasks(tasks.values()), countStates(tasks.values())];
@@ -136,26 +143,36 @@ export class TaskBoard implements TaskAnswers {
     const { groups, counts, problems } = this.#queue;
     const gap = this.#ended.more ? 'Some tasks that have ended are missing. For all of them, run: synkti tasks' : '';
     const note = this.isBehind ? STILL_READING : complete(groups.length === 0 ? FIRST_TASK : gap);
-    const { fields, rows } = await tableRows(groups, query, this.#rowSources(complete));
-    return { counts, fields, rows, note: [problems[0] ?? '', note].join(' ').trim() };
+    const { fields, rows, note: omitted } = await tableRows(groups, query, this.#rowSources(complete));
+    return { counts, fields, rows, note: [problems[0], omitted, note].filter(Boolean).join(' ') };
   }
 
-  /** @throws UserError if the task is unknown */
+  /** @throws UserError if no task or array has the ID */
   async details({ id, execution }: DetailsQuery, complete: (text: string) => string): Promise<TaskDetails> {
-    const { tasks, nowMs } = this.#queue;
+    const { tasks, groups, nowMs } = this.#queue;
     const task = tasks.get(id);
+    const sources = this.#rowSources(complete);
+    const group = task === undefined ? groups.find(({ array }) => array === id) : undefined;
+    if (group !== undefined) {
+      const [row, curves] = await Promise.all([
+        arrayRow(id, group, sources),
+        this.#curves.charts(drawnTasks(group), nowMs),
+      ]);
+      return arrayDetailsOf(group, row, curves, sources.resultOf, complete);
+    }
     if (task === undefined) {
       throw new UserError(this.isBehind ? STILL_READING : `The cluster has no task ${id}, or its record has expired.`);
     }
-    const [read, row] = await Promise.all([
+    const [read, row, curves] = await Promise.all([
       this.#details.read(task, execution, nowMs),
-      taskRow(task, 'task', this.#rowSources(complete)),
+      taskRow(task, 'task', sources),
+      this.#curves.charts([task], nowMs),
     ]);
     const next = await this.#advice.nextStep(task, read.spec, nowMs);
     return detailsOf(
       read,
       row,
-      { nowMs, nodes: this.#view?.nodes ?? [], result: this.#results.fieldsOf(task), next },
+      { nowMs, nodes: this.#view?.nodes ?? [], result: sources.resultOf(task), curves, next },
       complete,
     );
   }
@@ -165,7 +182,7 @@ export class TaskBoard implements TaskAnswers {
     let explain: ((task: TaskView) => Promise<string>) | undefined;
     return {
       nowMs,
-      resultOf: (task) => this.#results.fieldsOf(task),
+      resultOf: (task) => this.#results.fieldsOf(task) ?? this.#curves.latestOf(task),
       costUsd: (tasks) => sumCosts(tasks, prices, nowMs).usd,
       costText: (tasks) => costText(tasks, prices, nowMs),
       waitText: async (task) => {

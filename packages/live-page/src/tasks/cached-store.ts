@@ -18,7 +18,7 @@ const refuseWrite = (): Promise<never> => Promise.reject(new Error('The page doe
 
 export class CachedStore implements QueueStore {
   readonly bucket: string;
-  /** The number of list requests so far. */
+  /** The number of list requests for the queue so far. Those for one task's logs have a limit of their own. */
   lists = 0;
   readonly #open: () => Promise<QueueReads>;
   readonly #leaseMs: number;
@@ -46,7 +46,8 @@ export class CachedStore implements QueueStore {
   }
 
   async list(prefix: string): Promise<Omit<StoreListing, 'more'>> {
-    const { entries, nowMs } = this.#counted(await (await this.#open()).list(prefix));
+    const listing = await (await this.#open()).list(prefix);
+    const { entries, nowMs } = prefix.startsWith(LOGS) ? listing : this.#counted(listing);
     const listed = new Map(entries.map((entry) => [entry.key, entry]));
     let renewals = 0;
     for (const [key, known] of this.#objects) {

@@ -1,10 +1,11 @@
-/** Builds the view of one task. Like `synkti tasks show`, it has the command, but neither variables nor secrets. */
+/** Builds the view of one task or array. Like `synkti tasks show`, it has the command, but neither variables nor secrets. */
 import { specOf } from '@synkti/aws/tasks/end';
 import type { QueueStore } from '@synkti/aws/tasks/store';
 import { endedMs, isFinal, readJournal, type TaskView } from '@synkti/aws/tasks/view';
 import type { NodeRow } from '@synkti/client/view';
 import { realRunText } from '@synkti/core/tasks/continuation/carried';
-import { LOGS, leaseKey, logKey, notesKey } from '@synkti/core/tasks/queue/keys';
+import { splitMemberId } from '@synkti/core/tasks/queue/arrays/member-id';
+import { LOGS, leaseKey, liveLogKey, logKey, notesKey } from '@synkti/core/tasks/queue/keys';
 import { LIVE_LOG_BYTES } from '@synkti/core/tasks/queue/reports/live-log';
 import { parseNotes } from '@synkti/core/tasks/queue/reports/notes';
 import type { TaskSpec } from '@synkti/core/tasks/queue/task';
@@ -22,12 +23,17 @@ import {
   withReportedUsage,
   workText,
 } from '@synkti/jobs/reports';
-import type { LogCard, TaskDetails, TaskRow } from '../task-cards.ts';
+import type { CurvesCard, LogCard, TaskDetails, TaskRow } from '../task-cards.ts';
 import type { CachedStore } from './cached-store.ts';
-import { timelineOf } from './timeline.ts';
+import { type RowSources, type TaskGroup, valuesOf } from './table.ts';
+import { countInterruptions, timelineOf } from './timeline.ts';
 
 /** A node uploads the log and the usage of a task after its end, so the page keeps reading them for this long. */
 const SETTLED_MS = 2 * MINUTE_MS;
+const MAX_DRAWN_TASKS = 36;
+
+type Charts = Omit<CurvesCard, 'runs'>;
+type Complete = (command: string) => string;
 
 interface ReadTask {
   readonly task: TaskView;
@@ -39,12 +45,16 @@ interface ClusterFacts {
   readonly nowMs: number;
   readonly nodes: readonly NodeRow[];
   readonly result: ResultFields | undefined;
+  readonly curves: Charts;
   /** The advice for a task that has failed or was canceled. */
   readonly next?: TaskDetails['facts'];
 }
 
 interface ReadLog {
   readonly card: LogCard;
+  readonly isCut: boolean;
+  /** When the node has stored the log of an execution that still runs. */
+  readonly sentMs: number | undefined;
   /** It changes with everything that the card was made of. */
   readonly version: string;
 }
@@ -98,7 +108,7 @@ export const detailsOf = (
   { task, spec, log }: ReadTask,
   row: TaskRow,
   cluster: ClusterFacts,
-  complete: (command: string) => string,
+  complete: Complete,
 ): TaskDetails => ({
   row,
   facts: [
@@ -106,9 +116,78 @@ export const detailsOf = (
     ...(cluster.next ?? []).map(([name, text]): [string, string] => [name.toLowerCase(), complete(text)]),
   ],
   timeline: timelineOf(task, cluster.nowMs),
-  log: log?.card ?? null,
-  commands: commandsOf(task).map(([name, text]) => ({ name, text: complete(`synkti tasks ${text} ${task.id}`) })),
+  log: log && { ...log.card, note: `${ageText(log, cluster.nowMs)} ${log.card.note}`.trim() },
+  curves: { ...cluster.curves, runs: [] },
+  commands: [
+    ...(log?.isCut
+      ? [
+          {
+            name: 'print all of the log that the bucket has',
+            text: complete(`synkti tasks logs ${task.id} --execution ${log.card.execution}`),
+          },
+        ]
+      : []),
+    ...commandsOf(task.id, [task], complete),
+  ],
 });
+
+const ageText = ({ sentMs }: ReadLog, nowMs: number): string =>
+  sentMs === undefined ? '' : `The node last sent new output ${showSpan(Math.max(0, nowMs - sentMs))} ago.`;
+
+const fieldsText = (fields: ResultFields | undefined): string =>
+  [...(fields ?? [])].map(([name, value]) => `${name}=${fieldText(value)}`).join(' ');
+
+/** Of a large array, the page draws the running tasks, which the user can still cancel, and then the last ones to end. */
+export function drawnTasks({ tasks }: TaskGroup): TaskView[] {
+  const rank = (task: TaskView): number => (task.state === 'running' ? Number.MAX_VALUE : (endedMs(task) ?? 0));
+  const indexOf = ({ id }: TaskView): number => splitMemberId(id)?.index ?? 0;
+  return tasks
+    .toSorted((a, b) => rank(b) - rank(a))
+    .slice(0, MAX_DRAWN_TASKS)
+    .sort((a, b) => indexOf(a) - indexOf(b));
+}
+
+export function arrayDetailsOf(
+  group: TaskGroup,
+  row: TaskRow,
+  curves: Charts,
+  resultOf: RowSources['resultOf'],
+  complete: Complete,
+): TaskDetails {
+  const runs = drawnTasks(group).map((task) => {
+    const interruptions = countInterruptions(task.lease);
+    const parts = [
+      valuesOf(task),
+      fieldsText(resultOf(task)),
+      interruptions > 0 && countText(interruptions, 'interruption'),
+    ];
+    return {
+      id: task.id,
+      state: task.state,
+      text: parts.filter(Boolean).join(' · '),
+      commands: commandsOf(task.id, [task], complete),
+    };
+  });
+  const notes = [
+    curves.charts.length === 0 && 'No task has reported a number yet. To see curves, call synkti.report.',
+    runs.length < group.tasks.length &&
+      `The page draws ${runs.length} of ${group.tasks.length} tasks, starting with those that run.`,
+    curves.note,
+  ];
+  const facts: TaskDetails['facts'] = [
+    ['done', row.progress],
+    ['duration', row.duration],
+    ['cost', row.cost],
+  ];
+  return {
+    row,
+    facts: facts.filter(([, value]) => value !== ''),
+    timeline: null,
+    log: null,
+    curves: { charts: curves.charts, runs, note: notes.filter(Boolean).join(' ') },
+    commands: commandsOf(row.name, group.tasks, complete),
+  };
+}
 
 function factsOf(
   task: TaskView,
@@ -126,7 +205,7 @@ function factsOf(
   const left = leftBehindBy(lease, spec);
   const facts: TaskDetails['facts'] = [
     ['values', row.values],
-    ['result', [...(result ?? [])].map(([name, value]) => `${name}=${fieldText(value)}`).join(' ')],
+    [state === 'done' ? 'result' : 'reported', fieldsText(result)],
     [task.carriedFrom === undefined ? 'runs' : 'did not run', spec === null ? '' : workText(spec.work)],
     ['node', slot === undefined ? holder : `${holder} in slot ${slot}`],
     ['submitted', `${timeText(submittedMs)} UTC`],
@@ -143,11 +222,20 @@ function factsOf(
   return facts.filter(([, value]) => value !== '');
 }
 
-function commandsOf({ state, lease }: TaskView): (readonly [name: string, subcommand: string])[] {
-  const show = ['show all details', 'show'] as const;
-  if (!isFinal(state)) return [show, ['cancel the task', 'cancel']];
-  if (state !== 'done') return [show, ['run the task again, with the same files', 'retry']];
-  return (lease?.output?.files ?? 0) > 0 ? [show, ['download the output', 'get']] : [show];
+/** @param id names the task, or the array of these tasks */
+function commandsOf(id: string, tasks: readonly TaskView[], complete: Complete): TaskDetails['commands'] {
+  const isOwn = tasks[0]?.id === id;
+  const isOpen = tasks.some(({ state }) => !isFinal(state));
+  const isDone = tasks.every(({ state }) => state === 'done');
+  const commands = [
+    [true, 'show all details', 'show'],
+    [isOpen, isOwn ? 'cancel the task' : 'cancel all of its tasks', 'cancel'],
+    [!isOpen && !isDone, `run ${isOwn ? 'the task' : 'its unfinished tasks'} again, with the same files`, 'retry'],
+    [isDone && tasks.some(({ lease }) => (lease?.output?.files ?? 0) > 0), 'download the output', 'get'],
+  ] as const;
+  return commands.flatMap(([applies, name, word]) =>
+    applies ? { name, text: complete(`synkti tasks ${word} ${id}`) } : [],
+  );
 }
 
 /**
@@ -192,5 +280,6 @@ async function readLogEnd(
   const note = isCut ? `These are the last ${showBytes(LIVE_LOG_BYTES)}.` : text === '' ? empty : '';
   const stored = own.find(({ key }) => key === notesKey(task, execution));
   const notes = parseNotes((stored && (await store.get(stored.key)))?.body ?? '');
-  return { card: { execution, text, note, notes }, version };
+  const sentMs = end === null ? own.find(({ key }) => key === liveLogKey(task, execution))?.modifiedMs : undefined;
+  return { card: { execution, text, note, notes }, isCut, sentMs, version };
 }

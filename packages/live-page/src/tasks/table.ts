@@ -4,16 +4,9 @@ import { sumOf } from '@synkti/core/sum';
 import { valuesText } from '@synkti/core/tasks/queue/arrays/each';
 import { splitMemberId } from '@synkti/core/tasks/queue/arrays/member-id';
 import { excerptOf } from '@synkti/core/tasks/queue/reports/excerpt';
-import { compareText, countText, showPercent, showSpan } from '@synkti/core/text/format';
+import { compareText, countText, several, showPercent, showSpan } from '@synkti/core/text/format';
 import { printable } from '@synkti/core/text/printable';
-import {
-  type FieldValue,
-  failureCause,
-  fieldNames,
-  fieldText,
-  type ResultFields,
-  readableLog,
-} from '@synkti/jobs/reports';
+import { type FieldValue, failureCause, fieldText, type ResultFields, readableLog } from '@synkti/jobs/reports';
 import {
   MAX_RESULT_COLUMNS,
   type MoreRow,
@@ -101,11 +94,11 @@ export async function tableRows(
   groups: readonly TaskGroup[],
   query: TableQuery,
   sources: RowSources,
-): Promise<Pick<TaskTable, 'fields' | 'rows'>> {
+): Promise<Pick<TaskTable, 'fields' | 'rows' | 'note'>> {
   const matches = matcherOf(query);
   const limitOf = ({ array }: TaskGroup): number => (array === null ? 0 : memberLimit(query, array));
   const found = groups.filter(({ tasks }) => tasks.some(matches));
-  const fields = resultColumns(
+  const { fields, omitted } = resultColumns(
     [...found.filter((group) => limitOf(group) > 0), ...found.filter(({ array }) => array === null)],
     query.sort,
     sources,
@@ -121,14 +114,25 @@ export async function tableRows(
     const memberRows = members.slice(0, most).map((task) => taskRow(task, 'member', sources, fields));
     return [arrayRow(array, group, sources), ...memberRows, ...more(array, members.length - most)];
   });
-  return { fields, rows: [...(await Promise.all(rows)), ...more('', found.length - query.rows)] };
+  const note = omitted.length === 0 ? '' : `Open a task to see its other fields: ${several(omitted)}.`;
+  return { fields, note, rows: [...(await Promise.all(rows)), ...more('', found.length - query.rows)] };
 }
 
-/** The columns depend neither on the order nor on the number of rows, so they stay in place when the user sorts. */
-function resultColumns(groups: readonly TaskGroup[], sort: Sort | null, sources: RowSources): string[] {
-  const names = fieldNames(groups.flatMap(({ tasks }) => tasks.map(sources.resultOf))).slice(0, MAX_RESULT_COLUMNS);
+/**
+ * The columns depend neither on the order nor on the number of rows, so they stay in place when the user sorts. The first
+ * fields of each task get one, so that a task with many fields does not take all columns.
+ */
+function resultColumns(groups: readonly TaskGroup[], sort: Sort | null, sources: RowSources) {
+  const places = new Map<string, number>();
+  for (const task of groups.flatMap(({ tasks }) => tasks)) {
+    let at = 0;
+    for (const name of sources.resultOf(task)?.keys() ?? []) places.set(name, Math.min(places.get(name) ?? at, at++));
+  }
+  const first = [...places].sort(([, a], [, b]) => a - b).slice(0, MAX_RESULT_COLUMNS);
+  const names = [...places.keys()].filter((name) => first.some(([one]) => one === name));
   // Without its column, the user could neither see nor end the order.
-  return sort?.column === 'result' && !names.includes(sort.field) ? [...names, sort.field] : names;
+  const fields = sort?.column === 'result' && !names.includes(sort.field) ? [...names, sort.field] : names;
+  return { fields, omitted: [...places.keys()].filter((name) => !fields.includes(name)) };
 }
 
 const sortedTasks = (tasks: readonly TaskView[], sort: Sort | null, sources: RowSources): readonly TaskView[] =>
@@ -205,7 +209,7 @@ function matcherOf({ state, search }: TableQuery): (task: TaskView) => boolean {
   };
 }
 
-const valuesOf = ({ values }: TaskView): string => (values === undefined ? '' : printable(valuesText(values)));
+export const valuesOf = ({ values }: TaskView): string => (values === undefined ? '' : printable(valuesText(values)));
 
 const progressOf = ({ state, lease }: TaskView): number | null =>
   state === 'done' ? 1 : (lease?.progress ?? lease?.checkpoint?.progress ?? null);
@@ -246,7 +250,7 @@ export async function taskRow(
   };
 }
 
-async function arrayRow(name: string, group: TaskGroup, sources: RowSources): Promise<TaskRow> {
+export async function arrayRow(name: string, group: TaskGroup, sources: RowSources): Promise<TaskRow> {
   const { tasks, counts } = group;
   const [first] = tasks;
   const waiting = tasks.find(isStuck) ?? tasks.find(({ state }) => state === 'waiting');

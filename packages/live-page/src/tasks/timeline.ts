@@ -1,6 +1,7 @@
 /** Converts the executions in a task's lease into its timeline. It shows only what the nodes have recorded. */
 
 import { isFinal, OVERDUE_TEXT, type TaskView } from '@synkti/aws/tasks/view';
+import { isLocalType } from '@synkti/core/hardware/instance-sizes';
 import { sumOf } from '@synkti/core/sum';
 import { workedMs } from '@synkti/core/tasks/queue/reports/worked';
 import { type Attempt, type Lease, MAX_ATTEMPTS } from '@synkti/core/tasks/queue/task';
@@ -20,7 +21,8 @@ const ENDS: Readonly<Record<string, readonly [end: ExecutionCard['end'], text: s
   canceled: ['canceled', 'Canceled'],
   interrupted: ['interrupted', 'Interrupted'],
   'handed-off': ['interrupted', 'Interrupted'],
-  lost: ['lost', 'Node failed'],
+  // The node has failed, or EC2 has taken it before its drain was over.
+  lost: ['lost', 'Node lost'],
 };
 
 export const countInterruptions = (lease: Lease | null): number =>
@@ -89,7 +91,7 @@ function executionCard(attempt: Attempt, task: TaskView, zeroMs: number, nowMs: 
   const lost = lostMs > 0 ? [`${spanText(lostMs)} lost`] : [];
   return {
     number: fencingToken,
-    pool: `${instanceType} ${printable(lifecycle)}, ${zone}`,
+    pool: isLocalType(instanceType) ? 'this machine' : `${instanceType} ${printable(lifecycle)}, ${zone}`,
     hint: `${instanceId}, since ${timeText(startedMs)} UTC`,
     startMs: startedMs - zeroMs,
     endMs: startedMs + lengthMs - zeroMs,

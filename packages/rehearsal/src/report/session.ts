@@ -124,7 +124,8 @@ export async function openSession(options: RunOptions, atEnd: Session['atEnd']):
   if (settings.ui) {
     const p99Ms = (): number | null => display.traffic?.recentP99Ms() ?? null;
     display.page = await LivePage.open({ settings, cloud, look, recorder, player, p99Ms });
-    display.pin(`page: ${display.page.url}`);
+    // The page must not list its own address, whose token controls the cluster.
+    options.screen.pin(`page: ${display.page.url}`, Date.now() - display.bornMs);
   }
   if (settings.keep) display.pin(`AWS endpoint: ${cloud.endpoint}`);
   // With a page, the report and its commands follow only when the user ends the rehearsal.

@@ -70,6 +70,7 @@ export class LivePage implements Pick<Screen, 'line' | 'refresh'> {
       hang: (row) => this.#hang(row),
       end: () => {
         this.#endAsked = true;
+        this.#stage = 'over';
       },
       closed: () =>
         this.#stage === 'booting'
@@ -113,7 +114,7 @@ export class LivePage implements Pick<Screen, 'line' | 'refresh'> {
 
   /** Called when the script is complete and the user can continue. */
   waits(): void {
-    this.#stage = 'waiting';
+    if (!this.#endAsked) this.#stage = 'waiting';
   }
 
   line(text: string, atMs: number, boot: boolean): void {
