@@ -1,5 +1,6 @@
 import math
 import subprocess
+import time
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
@@ -27,6 +28,8 @@ def test_a_task_resumes_reports_and_is_downloaded(project):
     found = synkti.task(task.id, local=True)
     assert math.isnan(found.result()["loss"]) and found.result()["seed"] == 2**70
     assert (found.state, found.exit_code, found.log(), found.cost) == ("done", 0, "trained\n", 0)
+    loss = found.series()["loss"]
+    assert loss["step"] == [None] and math.isnan(loss["value"][0]) and abs(loss["time"][0] - time.time()) < 600
     assert (found.members, found.cancel()) == ([], False)
 
 

@@ -5,6 +5,7 @@
  */
 
 import { type FSWatcher, watch } from 'node:fs';
+import { basename } from 'node:path';
 import type { Usage } from '@synkti/core/tasks/queue/task';
 import type { ActivitySample } from '@synkti/core/tasks/worker/running/activity';
 import { SECOND_MS } from '@synkti/core/units';
@@ -102,8 +103,11 @@ export class Monitor {
   }
 
   #watchMarker(): FSWatcher | null {
+    const { markerFolder, markerPath } = this.#options;
+    // Each report of the program changes this folder too.
+    const isOther = (name: string | null): boolean => name !== null && name !== basename(markerPath);
     try {
-      return watch(this.#options.markerFolder, () => void this.#checkMarker()).on('error', () => {});
+      return watch(markerFolder, (_, name) => isOther(name) || void this.#checkMarker()).on('error', () => {});
     } catch {
       // The machine has run out of file watches. Polling still detects a new marker, only later.
       return null;

@@ -7,8 +7,8 @@
  *
  * Other programs only replace the result file. Each version that the agent sees counts as a report.
  */
-import { closeSync, type FSWatcher, fstatSync, watch } from 'node:fs';
-import { basename, dirname } from 'node:path';
+import { closeSync, type FSWatcher, fstatSync, lstatSync, watch } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
 import { ExactJson } from '@synkti/aws/tasks/exact-json';
 import { nestingDepth } from '@synkti/core/tasks/queue/fields';
 import { MAX_SERIES, type Numbers } from '@synkti/core/tasks/queue/reports/curves';
@@ -43,7 +43,10 @@ export class ReportReader {
     this.#onReport = onReport;
     this.#timer = setInterval(() => this.look(), POLL_MS).unref();
     try {
-      this.#watcher = watch(dirname(resultPath), () => this.look()).on('error', () => {});
+      this.#watcher = watch(dirname(resultPath), (_, name) => name === basename(resultPath) && this.look()).on(
+        'error',
+        () => {},
+      );
     } catch {
       // The machine has run out of file watches, so only the timer finds a report.
     }
@@ -52,7 +55,14 @@ export class ReportReader {
 
   /** Passes on the new reports. */
   look(): void {
-    if (this.#isClosed) return;
+    try {
+      if (!this.#isClosed) this.#readNew();
+    } catch {
+      // The task has removed or locked its folder. Nothing but the curves depends on this.
+    }
+  }
+
+  #readNew(): void {
     this.#openJournal();
     if (this.#files.length === 0 && performance.now() >= this.#restsUntilMs) this.#readResult();
     for (const file of this.#files) {
@@ -84,6 +94,8 @@ export class ReportReader {
 
   #open(name: string): number | null {
     const folder = dirname(this.#resultPath);
+    // Most tasks have neither file, and this is the cheapest way to see that.
+    if (lstatSync(join(folder, name), { throwIfNoEntry: false }) === undefined) return null;
     return openIn({ checkpointFolder: folder, workFolder: folder }, name);
   }
 

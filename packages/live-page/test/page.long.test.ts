@@ -148,6 +148,17 @@ describe.skipIf(BROWSER === null)('the live page', { tags: 'browser' }, () => {
     expect(await page.locator('#steps li').first().textContent()).toContain('0.6 s');
   });
 
+  it('follows a new incident after a click, and does not wait for a step of a node that is gone', async () => {
+    const { first, server: here } = await open({ viewport: { width: 1280, height: 800 } }, 9);
+    await page.locator('#marks button').first().click();
+    const steps = [{ name: 'tasks stopped', afterMs: null, budgetMs: null }] as const;
+    const incidents = first.parts.incidents.map((one) => ({ ...one, healedMs: one.atMs }));
+    const added = incidents.slice(0, 1).map((one) => ({ ...one, id: 'new', node: 'gone', title: 'New', steps }));
+    here.show({ ...first, parts: { ...first.parts, incidents: [...added, ...incidents] } });
+    await expect.poll(() => page.locator('#story-title').textContent()).toBe('New');
+    expect(await page.locator('#steps time').textContent()).toBe('not reported');
+  });
+
   it('says that requests failed although no node was lost', async () => {
     const made = madeUp(3, Date.now());
     const traffic = { sent: 2_000, failed: 0, rate: 50, p99Ms: null };

@@ -10,7 +10,7 @@ import { attemptOf, checkpointOf, FakeQueue, leaseOf, NOW_MS, specOf } from '@sy
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { RENEWALS_PER_LISTING } from '../src/tasks/cached-store.ts';
-import { ago, archive, LEASE_MS, openBoard, researchQueue, SECRET } from './task-scene.ts';
+import { ago, archive, LEASE_MS, openBoard, putCurves, researchQueue, SECRET } from './task-scene.ts';
 
 /** Puts a task in the given state into the bucket, like the agents. */
 function place(queue: FakeQueue, id: string, state: string, journal: string[]): void {
@@ -132,6 +132,16 @@ describe('the table of tasks', () => {
     });
     expect(counts.failed).toBe(0);
     expect(rows[1]).toMatchObject({ kind: 'member', aside: 'run 2', state: 'waiting', values: 'LR=0.01 SEED=1' });
+  });
+
+  it('has the latest numbers of unfinished tasks, and names the fields that have no column', async () => {
+    const queue = researchQueue();
+    putCurves(queue, 'train', 2, [Object.fromEntries(Array.from({ length: 20 }, (_, at) => [`f${at}`, at]))]);
+    putCurves(queue, 'sweep-2', 1, [{ loss: 1 }, { loss: Number.NaN }]);
+    const { fields, rows, note } = await (await openBoard(queue)).table({ unfolded: [{ id: 'sweep', rows: 25 }] });
+    expect(fields).toEqual(expect.arrayContaining(['step', 'loss', 'eval.accuracy', 'f0']));
+    expect(rows.find(({ name }) => name === 'sweep-2')).toHaveProperty(['results', fields.indexOf('loss')], 'NaN');
+    expect(note).toMatch(/^Open a task to see its other fields: f9, f10/);
   });
 
   it('needs only four listings when nothing has changed', async () => {

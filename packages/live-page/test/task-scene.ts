@@ -5,7 +5,8 @@ import { poolName } from '@synkti/client/view';
 import type { Spec } from '@synkti/core/spec/spec';
 import { arrayMemberSpec, arrayParts, recordLine } from '@synkti/core/tasks/queue/arrays/arrays';
 import { memberId } from '@synkti/core/tasks/queue/arrays/member-id';
-import { journalKey } from '@synkti/core/tasks/queue/keys';
+import { curvesKey, journalKey } from '@synkti/core/tasks/queue/keys';
+import { History, writeCurves } from '@synkti/core/tasks/queue/reports/curves';
 import type { Attempt, TaskRecord, TaskSpec } from '@synkti/core/tasks/queue/task';
 import { type WallMs, wallMs } from '@synkti/core/time';
 import { MINUTE_MS } from '@synkti/core/units';
@@ -51,6 +52,13 @@ export async function openBoard(queue: FakeQueue, source: Partial<BoardSource> =
 export function archive(queue: FakeQueue, records: readonly TaskRecord[]): void {
   const key = journalKey(wallMs(queue.nowMs), 'i-1', queue.objects.size);
   queue.put(key, records.map((record) => `${recordLine(record)}\n`).join(''));
+}
+
+/** Stores the curves of an execution, with one report for each step. */
+export function putCurves(queue: FakeQueue, id: string, token: number, reports: Record<string, number>[]): void {
+  const history = new History();
+  for (const [step, fields] of reports.entries()) history.add(step, new Map(Object.entries({ step, ...fields })));
+  queue.put(curvesKey({ id, run: 1 }, token), writeCurves(history.curves));
 }
 
 export const pythonTask = (id: string, change: Partial<TaskSpec> = {}): TaskSpec =>

@@ -8,7 +8,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { openPageServer, type PageServer } from '../src/server.ts';
 import { ClusterHistory } from '../src/source/history.ts';
-import { ago, archive, BATCH_CLUSTER, openBoard, pythonTask, researchQueue } from './task-scene.ts';
+import { ago, archive, BATCH_CLUSTER, openBoard, putCurves, pythonTask, researchQueue } from './task-scene.ts';
 import { around, pictureIn } from './ui-scene.ts';
 
 describe.skipIf(BROWSER === null)('the tasks on the live page', { tags: 'browser' }, () => {
@@ -65,6 +65,32 @@ describe.skipIf(BROWSER === null)('the tasks on the live page', { tags: 'browser
     await update();
     await page.locator('#task-rows .member', { hasText: 'run 2' }).waitFor();
     expect(await focused()).toBe('sweep-2 run 2');
+  });
+
+  it.each([1280, 360])('draws the curves of a sweep, and offers to cancel the picked task at %i px', async (width) => {
+    const queue = researchQueue();
+    const odd = [0, -1, 1e308, -1e308, 5e-324, Number.NaN];
+    putCurves(
+      queue,
+      'sweep-5',
+      1,
+      odd.map((loss) => ({ loss, '<img src=x>': 1e300, zero: 0 })),
+    );
+    putCurves(queue, 'sweep-2', 1, [{ loss: 2, none: Number.NaN }]);
+    const update = await open(queue, width);
+    await page.getByRole('link', { name: 'Curves' }).click();
+    await page.waitForSelector('canvas');
+    expect(await page.locator('#charts b').allTextContents()).toEqual(['loss', 'none', '<img src=x>', 'zero']);
+    await page.locator('#runs button', { hasText: 'loss=NaN' }).click();
+    queue.nowMs += 2_000;
+    putCurves(queue, 'sweep-5', 1, [{ loss: 3 }, { loss: 0.123456789 }]);
+    await update();
+    const chart = page.getByRole('img', { name: 'loss: sweep-2 ends at 2, sweep-5 ends at 0.123456789' });
+    const box = await chart.boundingBox();
+    await chart.hover({ position: { x: (box?.width ?? 0) - 40, y: 170 } });
+    expect(await page.locator('.reading').first().textContent()).toBe('sweep-5: 0.123456789 at step 1');
+    expect(await page.locator('#run-commands code').last().textContent()).toMatch(/^synkti tasks cancel sweep-5 /);
+    expect(await overflow()).toBeLessThanOrEqual(0);
   });
 
   it.each([1280, 360])('sorts a sweep by a field of its results at %i px', async (width) => {
@@ -193,7 +219,7 @@ describe.skipIf(BROWSER === null)('the tasks on the live page', { tags: 'browser
     expect(await overflow()).toBeLessThanOrEqual(0);
     await page.getByRole('button', { name: 'train' }).click();
     const lane = page.getByRole('button', {
-      name: /^Execution 2 .* Node failed after 36m 3 checkpoints to 60%, 6m lost$/,
+      name: /^Execution 2 .* Node lost after 36m 3 checkpoints to 60%, 6m lost$/,
     });
     await lane.click();
     await page.getByText('Log of execution 2').waitFor();

@@ -19,6 +19,7 @@ import { clientConfig } from '@synkti/rehearsal/test/internals';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Picture } from '../src/picture.ts';
 import { ClusterPoller } from '../src/source/cluster-poller.ts';
+import { runOffered } from './offered.ts';
 
 let cloud: AwsEmulator;
 let front: Server;
@@ -336,5 +337,18 @@ describe('the page of a cluster', () => {
     const second = openClusterPage({ ...options, port, flags: { endpoint } });
     await expect(second).rejects.toThrow(UserError);
     await expect(second).rejects.toThrow(String(port));
+  });
+
+  it('offers commands for a node that the command line runs', async () => {
+    const page = await running(50);
+    const { nodes, parts } = await (await listen(page.url)).until((told) => told.nodes.length > 0);
+    expect(parts.head?.commands).toHaveLength(3);
+    const id = nodes[0]?.id ?? '';
+    for (const { text } of parts.head?.commands ?? []) {
+      // These nodes run no agent, so no drain could end, and `logs` can only say so.
+      const { code, stdout } = await runOffered(`${text.replace('{id}', id)}${/logs/.test(text) ? '' : ' --dry-run'}`);
+      expect(code, text).not.toBe(2);
+      expect(stdout, text).toContain(id);
+    }
   });
 });

@@ -74,7 +74,8 @@ export class History {
       if (field === 'step' && numbers.size > 1) continue;
       const name = `${field}${rank && ` (rank ${rank})`}`.slice(-MAX_NAME);
       const series = this.#series.get(name) ?? { name, points: [], resumes: [] };
-      if (this.#series.size < MAX_SERIES) this.#series.set(name, series);
+      if (!this.#series.has(name) && this.#series.size < MAX_SERIES)
+        for (const other of this.#series.set(name, series).values()) this.#thin(other);
       const isResumed = this.#inherited.delete(series);
       if (isResumed && step !== null) this.#dropFrom(series, step);
       const point: Point = [(series.points.at(-1)?.[0] ?? -1) + 1, timeMs, step, value];

@@ -15,7 +15,7 @@ Examples:
 
 The command prints an address on 127.0.0.1 with a secret token. The page changes
 nothing: for each node and task, it shows commands that you can copy. Select a
-task to see its log and the timeline of its executions.
+task to see its curves, its log, and the timeline of its executions.
 
 Synkti reads from AWS only while a browser shows the page. Each update needs one
 call for the spec, one for the release record, one per 1,000 nodes, and one per
@@ -24,9 +24,10 @@ loss and every minute. With one target group, that is about 26 calls per minute
 at --every 10s, and 31 while nodes drain. If AWS throttles, the page updates
 half as often, down to once in 5 minutes.
 
-Tasks add about 24 list calls per minute, and reads of what has changed. So a
-long queue is updated less often, down to once per minute. If more than 25 tasks
-run, the page updates their progress in turn.
+Tasks add about 24 list calls per minute at --every 10s, reads of what has
+changed, and up to two calls per update for each running task. So a long queue
+is updated less often, down to once per minute. If more than 25 tasks run, the
+page updates their progress and their reported values in turn.
 
 Requests, failures, and p99 latency come from CloudWatch and application load
 balancers. They cover the last hour by minute, with some minutes of delay.

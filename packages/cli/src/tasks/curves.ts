@@ -6,8 +6,11 @@ import type { Colors } from '../flags.ts';
 import { type Column, tableLines } from '../table.ts';
 
 const BARS = '▁▂▃▄▅▆▇█';
-const CELLS = 24;
+const CELLS = 20;
 const MAX_LINES = 20;
+
+const shortText = (value: number): string =>
+  Math.abs(value) < 1e6 ? String(Number(value.toPrecision(3))) : value.toExponential(1);
 
 function rowOf(series: Series) {
   const { axis, points } = lineOf(series);
@@ -29,7 +32,7 @@ function rowOf(series: Series) {
     name: [...fieldsOfNumbers(new Map([[series.name, 0]])).keys()].join(),
     latest: fieldText(series.points.at(-1)?.[3]),
     curve: curve.join(''),
-    range: finite.length === 0 ? '-' : [low, high].map((value) => Number(value.toPrecision(3))).join(' to '),
+    range: finite.length === 0 ? '-' : [low, high].map(shortText).join(' to '),
     over: axis === 'step' ? `step ${from} to ${to}` : showSpan(to * 1_000),
   };
 }
@@ -38,8 +41,8 @@ const COLUMNS: Column<ReturnType<typeof rowOf>>[] = [
   { head: 'REPORTED', value: ({ name }) => name },
   { head: 'LATEST', value: ({ latest }) => latest },
   { head: 'CURVE', value: ({ curve }) => curve },
-  { head: 'RANGE', dropOrder: 1, value: ({ range }) => range },
-  { head: 'OVER', dropOrder: 2, value: ({ over }) => over },
+  { head: 'RANGE', dropOrder: 2, value: ({ range }) => range },
+  { head: 'OVER', dropOrder: 1, value: ({ over }) => over },
 ];
 
 /** @param hasResult leaves out the table if it would only repeat the result */

@@ -159,6 +159,7 @@ function createPlot(
   const series = lines.map(({ task }) => ({
     facets: [{ scale: 'x' }, { scale: 'y' }],
     stroke: colorOf(task),
+    pxAlign: 0,
     dash: dashOf(task),
     width: task === picked ? 2.5 : 1.5,
     alpha: picked === null || task === picked ? 1 : 0.3,

@@ -37,7 +37,7 @@ export const pageHtml = (script: string): string => `<!doctype html>
 <p id="task-reason"></p>
 <div id="curves" role="group" aria-label="Reported values" hidden>
 <div id="charts"></div>
-<p id="curves-legend" class="legend soft"><span>▲ resumed after an interruption</span><span>✕ NaN or Infinity</span></p>
+<p id="curves-legend" class="legend soft"><span>▲ resumed after an interruption or a failure</span><span>✕ NaN or Infinity</span></p>
 <p id="curves-note" class="soft"></p>
 <ul id="runs" aria-label="Tasks. Select one to see its commands."></ul>
 <div id="run" hidden><a id="run-link" href="/"></a><ul id="run-commands" aria-label="Commands for the selected task"></ul></div>
