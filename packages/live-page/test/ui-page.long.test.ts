@@ -191,7 +191,6 @@ const described = (): number => asked.filter((name) => name === 'DescribeInstanc
 
 describe('the page of a cluster', () => {
   it('polls only while a page is open, and continues after expired credentials', async () => {
-    const startedMs = Date.now();
     const page = await running(50);
     const first = described();
     const one = await listen(page.url);
@@ -221,13 +220,14 @@ describe('the page of a cluster', () => {
     const lists = asked.flatMap((name) =>
       name.includes('list-type=2') ? (/prefix=([\w%]+)/.exec(name)?.[1] ?? '') : [],
     );
-    // The tasks are listed again after ten seconds at the earliest, which can pass on a busy machine.
-    expect(lists.length).toBeLessThanOrEqual(5 * Math.ceil((Date.now() - startedMs) / 10_000));
+    // A poll lists the queue at most once, and the logs of each of the four tasks that have started and are not done.
+    expect(lists.length).toBeLessThanOrEqual(1 + 8 * (described() + 1));
     expect([...new Set(lists)].sort()).toEqual([
       'incidents%2F',
       'tasks%2Fblocked%2F',
       'tasks%2Fended%2F',
       'tasks%2Flease%2F',
+      'tasks%2Flogs%2Ft',
       'tasks%2Fopen%2F',
     ]);
     // These are the journal and the three leases.
@@ -346,9 +346,11 @@ describe('the page of a cluster', () => {
     const id = nodes[0]?.id ?? '';
     for (const { text } of parts.head?.commands ?? []) {
       // These nodes run no agent, so no drain could end, and `logs` can only say so.
-      const { code, stdout } = await runOffered(`${text.replace('{id}', id)}${/logs/.test(text) ? '' : ' --dry-run'}`);
+      const { code, stdout, stderr } = await runOffered(
+        `${text.replace('{id}', id)}${/logs/.test(text) ? '' : ' --dry-run'}`,
+      );
       expect(code, text).not.toBe(2);
-      expect(stdout, text).toContain(id);
+      expect(stdout + stderr, text).toContain(id);
     }
   });
 });

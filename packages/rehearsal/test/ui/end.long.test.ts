@@ -10,6 +10,14 @@ it('says why actions are skipped when the run is ended on the page', { timeout: 
   const end = () => fetch(`${page.origin}/act`, { method: 'POST', headers, body: '{"act":"end"}' });
   // The page refuses actions until the scenario has started.
   await expect.poll(async () => (await end()).ok, { timeout: 10_000 }).toBe(true);
+  const events = await fetch(`${page.origin}/events`, { headers });
+  let told = '';
+  for await (const text of events.body?.pipeThrough(new TextDecoderStream()) ?? []) {
+    told += text;
+    if (told.includes('The rehearsal is ending.')) break;
+  }
+  expect(told).toContain('The rehearsal is ending.');
+  expect(told).not.toContain(page.hash.slice(1));
   await run.shows('1 action skipped');
   run.child.kill('SIGINT');
   expect((await run.ended).out).toContain('the run was ended on the page: 1 action skipped');
