@@ -16,7 +16,7 @@ jobs:
           node-version: 26
       - id: pages
         uses: actions/configure-pages@v6
-      - run: npm ci --prefix site && npm run build --prefix site
+      - run: npm ci --prefix site && npm run build --prefix site && npm test --prefix site
         env:
           SITE_BASE: ${{ steps.pages.outputs.base_path }}/
       - uses: actions/upload-pages-artifact@v5

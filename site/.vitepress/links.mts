@@ -28,6 +28,10 @@ export function rewriteLinks(markdown: MarkdownRenderer): void {
       if (!existsSync(join(ROOT, path))) throw new Error(`${env.relativePath} links to ${file}, which does not exist.`);
       if (isPage(path)) {
         link.attrSet('href', file.replace(/README\.md$/, 'index.md') + (anchor === undefined ? '' : `#${anchor}`));
+      } else if (path === 'API.md') {
+        // The page is no part of the app, whose router leaves a link with a target alone.
+        const href = file.replace(/md$/, 'html') + (anchor === undefined ? '' : `#${anchor}`);
+        Object.assign(link, { type: 'html_inline', content: `<a href="${href}" target="_self">` });
       } else if (SOURCE_URL) {
         link.attrSet('href', `${SOURCE_URL}/${path}`);
       } else {
