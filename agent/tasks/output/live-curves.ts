@@ -1,5 +1,6 @@
 /** Keeps the history of a running program's reports in the bucket: see core/tasks/queue/reports/curves.ts. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import type { Transfer } from '@synkti/aws/transfer';
 import { sourceOf } from '@synkti/core/tasks/queue/continuation/continuation';
 import { CHECKPOINTS, curvesKey, LOGS } from '@synkti/core/tasks/queue/keys';
 import {
@@ -10,17 +11,22 @@ import {
   parseCurves,
   writeCurves,
 } from '@synkti/core/tasks/queue/reports/curves';
-import { taskKey } from '@synkti/core/tasks/queue/task';
+import { type CheckpointRef, type TaskSpec, taskKey } from '@synkti/core/tasks/queue/task';
 import { messageOf } from '@synkti/core/text/error-message';
 import { SECOND_MS } from '@synkti/core/units';
+import type { Downloader } from '../bucket/download.ts';
 import { withDeadline } from '../bucket/requests.ts';
-import type { ExecutionContext } from '../execution/execution-options.ts';
-import { LiveLog } from './live-log.ts';
+import { LiveLog, type LiveLogOptions } from './live-log.ts';
 import { ReportReader } from './report-reader.ts';
 
-export interface LiveCurvesOptions extends ExecutionContext {
+interface LiveCurvesOptions extends LiveLogOptions {
+  readonly spec: TaskSpec;
+  readonly restore: CheckpointRef | null;
+  readonly bucket?: string;
+  readonly transfer: Transfer;
+  readonly downloader: Downloader;
+  readonly note: (text: string) => void;
   readonly resultPath: string;
-  readonly logPath: string;
   /** When the execution began. An older report has come with its checkpoint or its image. */
   readonly createdMs: number;
   readonly isRestored: boolean;
