@@ -88,7 +88,7 @@ describe.skipIf(BROWSER === null)('the tasks on the live page', { tags: 'browser
     const chart = page.getByRole('img', { name: 'loss: sweep-2 ends at 2, sweep-5 ends at 0.123456789' });
     const box = await chart.boundingBox();
     await chart.hover({ position: { x: (box?.width ?? 0) - 40, y: 170 } });
-    expect(await page.locator('.reading').first().textContent()).toBe('sweep-5: 0.123456789 at step 1');
+    expect(await page.locator('#charts .point').first().textContent()).toBe('sweep-5: 0.123456789 at step 1');
     expect(await page.locator('#run-commands code').last().textContent()).toMatch(/^synkti tasks cancel sweep-5 /);
     expect(await overflow()).toBeLessThanOrEqual(0);
   });

@@ -112,7 +112,7 @@ function createChart({ name, axis }: ChartCard): ItemView<ChartCard> {
   const root = append(element('charts'), 'figure');
   const caption = append(root, 'figcaption');
   append(caption, 'b', name);
-  const [about, box, reading] = [append(caption, 'small'), append(root, 'div'), append(root, 'small', '', 'reading')];
+  const [about, box, reading] = [append(caption, 'small'), append(root, 'div'), append(root, 'small', '', 'point')];
   box.role = 'img';
   let [plot, drawn]: [uPlot | null, string] = [null, ''];
   new ResizeObserver(() => plot?.setSize({ width: box.clientWidth, height: HEIGHT })).observe(box);
