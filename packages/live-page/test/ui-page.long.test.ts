@@ -19,6 +19,7 @@ import { clientConfig } from '@synkti/rehearsal/test/internals';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Picture } from '../src/picture.ts';
 import { ClusterPoller } from '../src/source/cluster-poller.ts';
+import { runOffered } from './offered.ts';
 
 let cloud: AwsEmulator;
 let front: Server;
@@ -190,7 +191,6 @@ const described = (): number => asked.filter((name) => name === 'DescribeInstanc
 
 describe('the page of a cluster', () => {
   it('polls only while a page is open, and continues after expired credentials', async () => {
-    const startedMs = Date.now();
     const page = await running(50);
     const first = described();
     const one = await listen(page.url);
@@ -220,13 +220,14 @@ describe('the page of a cluster', () => {
     const lists = asked.flatMap((name) =>
       name.includes('list-type=2') ? (/prefix=([\w%]+)/.exec(name)?.[1] ?? '') : [],
     );
-    // The tasks are listed again after ten seconds at the earliest, which can pass on a busy machine.
-    expect(lists.length).toBeLessThanOrEqual(5 * Math.ceil((Date.now() - startedMs) / 10_000));
+    // A poll lists the queue at most once, and the logs of each of the four tasks that have started and are not done.
+    expect(lists.length).toBeLessThanOrEqual(1 + 8 * (described() + 1));
     expect([...new Set(lists)].sort()).toEqual([
       'incidents%2F',
       'tasks%2Fblocked%2F',
       'tasks%2Fended%2F',
       'tasks%2Flease%2F',
+      'tasks%2Flogs%2Ft',
       'tasks%2Fopen%2F',
     ]);
     // These are the journal and the three leases.
@@ -336,5 +337,20 @@ describe('the page of a cluster', () => {
     const second = openClusterPage({ ...options, port, flags: { endpoint } });
     await expect(second).rejects.toThrow(UserError);
     await expect(second).rejects.toThrow(String(port));
+  });
+
+  it('offers commands for a node that the command line runs', async () => {
+    const page = await running(50);
+    const { nodes, parts } = await (await listen(page.url)).until((told) => told.nodes.length > 0);
+    expect(parts.head?.commands).toHaveLength(3);
+    const id = nodes[0]?.id ?? '';
+    for (const { text } of parts.head?.commands ?? []) {
+      // These nodes run no agent, so no drain could end, and `logs` can only say so.
+      const { code, stdout, stderr } = await runOffered(
+        `${text.replace('{id}', id)}${/logs/.test(text) ? '' : ' --dry-run'}`,
+      );
+      expect(code, text).not.toBe(2);
+      expect(stdout + stderr, text).toContain(id);
+    }
   });
 });
