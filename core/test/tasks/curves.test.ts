@@ -45,6 +45,17 @@ describe('a resume', () => {
     expect(history.curves.series[0]?.resumes).toEqual([[expected.length - 1, 100, step, 7]]);
   });
 
+  it.each([
+    [4, [0, 1, 2, 3, 4]],
+    [1, [0, 1]],
+  ])('after a report of step 0 at the start goes on where the second one says: %i', (step, expected) => {
+    const history = resumed(withSteps(0, 1, 2, 3, 4, 5), 3);
+    report(history, 100, { step: 0, loss: 9 });
+    report(history, 101, { step, loss: 7 });
+    expect(column(history, 2)).toEqual(expected);
+    expect(history.curves.series[0]?.resumes).toHaveLength(1);
+  });
+
   it('drops the unsaved points without a step, but only once the program reports again', () => {
     const first = new History();
     for (const timeMs of [1, 2, 3]) report(first, timeMs, { loss: timeMs });

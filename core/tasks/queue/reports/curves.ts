@@ -43,6 +43,8 @@ export class History {
   readonly #series: Map<string, Series>;
   /** The inherited series that have no new point yet. */
   readonly #inherited: Set<Series>;
+  /** The inherited points of each series that has only one new point so far. */
+  readonly #beforeResume = new Map<Series, Point[]>();
   #savedMs: number | undefined;
   #hasReported = false;
 
@@ -76,13 +78,30 @@ export class History {
       const series = this.#series.get(name) ?? { name, points: [], resumes: [] };
       if (!this.#series.has(name) && this.#series.size < MAX_SERIES)
         for (const other of this.#series.set(name, series).values()) this.#thin(other);
-      const isResumed = this.#inherited.delete(series);
+      const isResumed = this.#resumes(series, step);
       if (isResumed && step !== null) this.#dropFrom(series, step);
       const point: Point = [(series.points.at(-1)?.[0] ?? -1) + 1, timeMs, step, value];
       series.points.push(point);
       if (isResumed) series.resumes = [...series.resumes, point].slice(-MAX_RESUMES);
       this.#thin(series);
     }
+  }
+
+  /**
+   * True if this point says where the program goes on. That is the first one, unless the second skips old points: a program can
+   * report step 0 at each start, and only then load its save.
+   */
+  #resumes(series: Series, step: number | null): boolean {
+    const [old = [], first = null] = [this.#beforeResume.get(series), series.points.at(-1)?.[2]];
+    this.#beforeResume.delete(series);
+    if (this.#inherited.delete(series)) {
+      this.#beforeResume.set(series, [...series.points]);
+      return true;
+    }
+    const skipped = old.filter(([, , one]) => one !== null && one > (first ?? one) && one < (step ?? one));
+    if (skipped.length < 2) return false;
+    [series.points, series.resumes] = [old, series.resumes.slice(0, -1)];
+    return true;
   }
 
   #isUnsaved([, timeMs]: Point): boolean {
