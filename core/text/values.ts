@@ -46,7 +46,10 @@ export function showDuration(ms: number): string {
 /** Parses an `--env` option: `NAME=VALUE`, or `NAME` for the value in the user's shell (null). @throws UserError */
 export function readVariable(text: string): readonly [name: string, value: string | null] {
   const [, name, value = null] = /^([A-Za-z_]\w*)(?:=([\s\S]*))?$/.exec(text) ?? [];
-  if (name === undefined) throw new UserError(`Invalid --env "${text.slice(0, 60)}". Use NAME or NAME=VALUE.`);
+  if (name === undefined)
+    throw new UserError(
+      `Invalid --env "${text.replace(/(?<=^\w{0,60}\b\W|^.{60}).+/s, '...')}". Use NAME or NAME=VALUE.`,
+    );
   return [name, value];
 }
 

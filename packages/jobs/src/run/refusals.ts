@@ -27,10 +27,7 @@ export async function withNextAdvice(
   isHere: boolean,
 ): Promise<Advice[]> {
   const all = [...found];
-  const next = [
-    ...openAdvice(plan.advice, plan, isHere),
-    ...possibleRefusals(plan.leftOut, found[0]?.refusal?.without),
-  ];
+  const next = [...openAdvice(plan.advice, plan, isHere), ...possibleRefusals(plan.leftOut, found[0])];
   for (const one of next) {
     const isKnown = all.some(({ refusal }) => refusal && isWaived([refusal.without], one.refusal?.without ?? ''));
     const adds = one.changes ? !isDeepStrictEqual(joinChanges([...all, one]), joinChanges(all)) : one.refusal;

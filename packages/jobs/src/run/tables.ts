@@ -1,8 +1,7 @@
 /** Reads values from tables whose shape is not known, such as a parsed TOML, YAML, or JSON file of the user. */
 
-import { messageOf } from '@synkti/core/text/error-message';
 import { UserError } from '@synkti/core/text/user-error';
-import { parse } from 'smol-toml';
+import { parse, TomlError } from 'smol-toml';
 
 export type Table = Readonly<Record<string, unknown>>;
 
@@ -24,10 +23,9 @@ export function parseToml(text: string, name: string): Table {
   try {
     return parse(text);
   } catch (error) {
-    // The message quotes whole lines.
-    const excerpt = messageOf(error)
-      .replace(/^ {120,}\^$/m, '')
-      .replace(/^(.{120}).+/gm, '$1…');
-    throw new UserError(`Cannot read ${name}: ${excerpt.trimEnd()}`, { cause: error });
+    if (!(error instanceof TomlError)) throw error;
+    // The rest of the message quotes whole lines, which can have a credential.
+    const [problem] = error.message.split('\n');
+    throw new UserError(`Cannot read ${name} at line ${error.line}, column ${error.column}: ${problem}`);
   }
 }

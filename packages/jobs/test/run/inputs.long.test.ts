@@ -95,6 +95,19 @@ it.each([
   expect(await outcome(code, IGNORED)).toBe(wanted);
 });
 
+it.each([
+  [
+    'import json\nkeys = json.load(open("c.json"))\n[k for k in os.environ if k in keys]',
+    { 'c.json': '{"LR": 0.1}' },
+    'before: LR',
+  ],
+  ['subprocess.run(["make", "-s"])', { Makefile: 'LR ?= 0.1\nall:\n\techo $(LR)' }, 'before: LR'],
+  ['shutil.copytree("t", "u")', { 't/a': '', 't/.env': '# A=1' }, 'task: t/.env'],
+])('follows %j into other files', async (code, files, wanted) => {
+  inShell({ LR: '0.5' });
+  expect(await outcome(code, files)).toBe(wanted);
+});
+
 it('tells the node of a miss in a child with its own environment', async () => {
   const code = 'subprocess.run([sys.executable, "-c", "import os; os.path.exists(\'da\' + \'ta\')"], env={})';
   const { marker } = runPlanned(await planOf(code, IGNORED));
@@ -104,6 +117,8 @@ it('tells the node of a miss in a child with its own environment', async () => {
 it.each([
   'env = dict(os.environ)\n{k: env.get(k.upper()) for k in {"lr": 1}}',
   'env = {**os.environ}\nenv.get("lr".upper())',
+  '({"LR": "0.1"} | dict(os.environ))',
+  '{k.lower(): v for k, v in os.environ.items()}.get("lr")',
 ])('tells that %j reads a copy of the variables', async (code) => {
   inShell({ LR: '0.5' });
   expect(await outcome(code, {})).toBe('before: LR');
@@ -118,7 +133,7 @@ it('tells of a listing, and suggests no variable for a key or a mode', async () 
   inShell({ LR: '0.5', W: '1' });
   const plan = await planOf('x = {"lr": 1}\nopen("out", "w")\nos.listdir()', { '.gitignore': 'sets/', 'sets/a': '' });
   const advice = await runPlanned(plan).advice();
-  expect(advice?.text).toContain('a.py lists the folder of sets/');
+  expect(advice?.text).toContain('a.py lists the folder that has sets/');
   expect(advice?.changes).toEqual({ data: [join(plan.project.root, 'sets')] });
 });
 

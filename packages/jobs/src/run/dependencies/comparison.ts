@@ -167,7 +167,8 @@ function versionAdvice(
   environment: Environment,
   isComplete: boolean,
 ): Pick<Advice, 'text' | 'isRepeated' | 'versions'> | null {
-  const requirements = direct.map(parseRequirement);
+  // A marker can select another line for the task.
+  const requirements = direct.filter((one) => !one.includes(';')).map(parseRequirement);
   const [different, open] = [[] as string[], new Map<string, string>()];
   for (const name of new Set(requirements.map((one) => one.name))) {
     const version = publicVersion(environment.packages.get(name)?.version ?? '');

@@ -177,7 +177,7 @@ async function asOneAnswer(run: ReplannableRun, found: Advice): Promise<Advice> 
   const { true: refusals = [], false: notes = [] } = Object.groupBy(all, ({ refusal }) => `${refusal !== undefined}`);
   const unseen = notes.filter((one) => one.text !== found.text && !run.advice.includes(one));
   const first = found.refusal ? 'The task missed an input.' : [found.text, found.fix ?? []].flat().join(' ');
-  const start = [first, ...unseen.map(({ text }) => `Also, ${text}`)].join(' ');
+  const start = [first.replace(/^the /, 'The '), ...unseen.map(({ text }) => `Also, ${text}`)].join(' ');
   const format = (changes: Changes): string => formatChanges(changes, run.wanted.isFlags);
   const text = refusals.length === 0 ? start : `${refusalsText(refusals, run, format, start)}\n`;
   const likely = likelyChanges(refusals, run);

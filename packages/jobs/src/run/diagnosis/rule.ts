@@ -86,5 +86,7 @@ export const takesPackages = ({ task, wanted }: RunFacts): boolean => task.work.
  */
 export function couldUseActive({ packages: { comparison } }: RunFacts, program = 'python'): boolean {
   const prefix = comparison?.environment?.prefix;
-  return !!prefix && fitOf(comparison) === 'all' && existsSync(join(prefix, 'bin', program));
+  // Nothing but that environment may know where a missing program comes from.
+  const fits = (fit: string): boolean => fit === 'all' || (fit === 'imports' && program !== 'python');
+  return !!prefix && fits(fitOf(comparison)) && existsSync(join(prefix, 'bin', program));
 }

@@ -40,6 +40,7 @@ const OUTPUT_NAME = /(^|[^a-z])(out(put)?|result|log|run|save|checkpoint|ckpt|ca
 /** The task learns this many names inside the paths that are left out. Beyond them, each name in such a folder counts. */
 const MAX_INNER_NAMES = 5_000;
 
+const LISTS_AROUND = 'lists the folder that has';
 /** A few files stand for a whole data set. */
 const MAX_SAMPLES = 200;
 
@@ -200,7 +201,7 @@ export function findLeftOut(draft: Draft, sources: readonly Source[], unfitting:
       names: [`${kind}:${name}`],
       without: name,
       reader: readerOf(name),
-      namedIn: namers.get(name),
+      namedIn: name.length > 1 ? namers.get(name) : undefined,
       refusal: (start) => variableRefusal(draft, name, start),
     };
   });
@@ -239,7 +240,10 @@ export function findLeftOut(draft: Draft, sources: readonly Source[], unfitting:
 
   // A program that resumes from its working folder also reads what it writes there.
   const resumesHere = draft.inputs.checkpoint === '.';
-  const open = entries.filter(({ path }) => !DOTENV_FILE.test(path) && isOpen(path));
+  // A file without variables that no code loads is no setting, but can be a template.
+  const isSetting = (path: string): boolean =>
+    DOTENV_FILE.test(path) && (dotenvs.get(path) !== undefined || variablesIn(draft, path).size > 0);
+  const open = entries.filter(({ path }) => !isSetting(path) && isOpen(path));
   const inside = [...files.groupEntries(project, open, texts)].map(([path, all]): LeftOut => {
     const named = new Set(all.filter(isInput).slice(0, MAX_SAMPLES).flatMap(mentionsOf));
     const verdict = judge(path, [...named], hasNativeReader);
@@ -281,17 +285,19 @@ export const certainRefusals = (all: readonly LeftOut[]): Advice[] =>
 
 /**
  * Returns what the program only names. That stops no run, but joins a message that does, so that one answer is enough.
- * @param missed the inputs of the same kind beside this path count too
+ * @param found the inputs of the same kind beside its path count too, and all in a folder that the program has listed
  */
-export function possibleRefusals(all: readonly LeftOut[], missed = ''): Advice[] {
-  const { dir, ext } = posix.parse(missed);
+export function possibleRefusals(all: readonly LeftOut[], found?: Advice): Advice[] {
+  const { dir, ext } = posix.parse(found?.refusal?.without ?? '');
+  const isListed = found?.text.includes(LISTS_AROUND) === true;
   const isBeside = ({ without, isOutput, names }: LeftOut): boolean =>
     names[0]?.startsWith('path:') === true &&
-    !isOutput &&
-    !OUTPUT_NAME.test(posix.basename(without)) &&
     posix.parse(without).dir === dir &&
-    posix.parse(without).ext === ext &&
-    dir + ext !== '';
+    (isListed ||
+      (!isOutput &&
+        !OUTPUT_NAME.test(posix.basename(without)) &&
+        posix.parse(without).ext === ext &&
+        dir + ext !== ''));
   return all
     .flatMap((one) =>
       one.reader === undefined && (one.namedIn !== undefined || isBeside(one))
@@ -315,7 +321,7 @@ export function observedRefusal(all: readonly LeftOut[], tail: string): Advice |
   if (found === undefined) return undefined;
   // The refusal names the whole folder that is left out.
   const isInside = has(found, (name) => name === posix.dirname(path));
-  const said = verb.startsWith('lists') ? (isInside ? 'lists' : verb) : 'uses';
+  const said = verb.startsWith('lists') ? (isInside || verb === 'lists' ? 'lists' : LISTS_AROUND) : 'uses';
   return refusalOf(found, file, said, found.isOutput || (writes !== undefined && !LIKELY_INPUT.test(path)))[0];
 }
 

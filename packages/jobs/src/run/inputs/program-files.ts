@@ -41,6 +41,7 @@ const RUNNERS: readonly (readonly [program: RegExp, files: RegExp])[] = [
 const MAX_CONFIGURATION_BYTES = 100_000;
 /** `train.csv` does not refer to the module `train`. */
 const DATA_ENDING = /\.[a-z\d]{1,5}["']?$/;
+const STARTED_BY_CALL = /(?<=\b(run|call|check_\w+|Popen|system)\(\s*\[?\s*f?["'])[\w-]+/g;
 const LOADS_BY_NAME = /import_module|__import__|iter_modules|walk_packages|\bexec\(/;
 
 /** Returns the words with which a file can refer to a module, and those with which it can refer to any other file. */
@@ -62,7 +63,8 @@ const namesIn = (text: string): Set<string> =>
 export function programSources(project: Project, wanted: PackageRequest): Source[] {
   const { command = [] } = wanted;
   const words = command.flatMap((word) => word.split(/[\s;&|'"=]+/));
-  const runners = RUNNERS.filter(([program]) => words.some((word) => program.test(word)));
+  const runnersIn = (all: readonly string[]) => RUNNERS.filter(([program]) => all.some((word) => program.test(word)));
+  const runners = runnersIn(words);
   const declared = project.code(project.scan.files.filter(({ path }) => /^setup\.(py|cfg)$/.test(path)));
   const targets = declared.flatMap(({ text }) => [...text.matchAll(/([\w-]+) *= *([\w.]+):\w/g)]);
   const modules = targets.flatMap(([, name, module]) => (name === command[0] ? `-m ${module}` : []));
@@ -75,8 +77,9 @@ export function programSources(project: Project, wanted: PackageRequest): Source
       .filter((path, at) => at === 0 || followsInterpreter(at) || SOURCE.test(path) || /\.(in|nf|smk)$/.test(path)),
   ]);
   const isStart = (path: string): boolean => starts.has(path) || runners.some(([, files]) => files.test(path));
+  const mayBeRun = (path: string): boolean => starts.has(path) || RUNNERS.some(([, files]) => files.test(path));
   const waiting = new Set(
-    project.scan.files.filter(({ path }) => isStart(path) || SOURCE.test(path) || CONFIGURATION.test(path)),
+    project.scan.files.filter(({ path }) => mayBeRun(path) || SOURCE.test(path) || CONFIGURATION.test(path)),
   );
   const searched = new Set(['.', 'src', project.directory, ...[...starts].map(posix.dirname)]);
   const quoted = command.map((word, at) => (/\s/.test(word) && command[at - 1]?.startsWith('--') ? `"${word}"` : word));
@@ -92,6 +95,9 @@ export function programSources(project: Project, wanted: PackageRequest): Source
     const [ofModules, ofOthers] = referencesIn(source).map(namesIn) as [Set<string>, Set<string>];
     for (const name of [...ofModules, ...ofOthers]) everNamed.add(name);
     searched.add(posix.dirname(source.path));
+    runners.push(
+      ...runnersIn(source.text.match(source.hasQuotes ? STARTED_BY_CALL : /(?<=^[ \t]*)[\w-]+(?= |$)/gm) ?? []),
+    );
     const isHydra = /config_path(?![^)]*config_name)/.test(source.text);
     const loadsByName = LOADS_BY_NAME.test(source.text);
     for (const file of waiting) {

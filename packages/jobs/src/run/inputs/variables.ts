@@ -21,6 +21,7 @@ const COMPUTED_READ =
   /(environ(\.get)?|getenv|process\.env)\s*[[(]\s*(f["']|["']\w+["'] *\+|[a-zA-Z_][\w.]*[^"'\w])|\bdecouple\b|= *os\.environ$|(environ|getenv) as /m;
 /** The task cannot tell which names a program takes from a copy of its variables. */
 const COPY = /\benviron\.(items|keys|copy)\(|(dict\(|\*\*|for \w+ in )(os\.)?environ\b(?![.[])/;
+const OVERRIDES = /(?<=(environ\b|env\w*\.update\()[^{}]{0,300}\{?[^{}]{0,300})["']\w+["']\s*:/g;
 
 /** Guesses whether a variable holds a credential, from its name or from its value, such as a URL with a login or a query. */
 export const isCredential = (name: string, value = ''): boolean =>
@@ -33,7 +34,7 @@ export const isCredential = (name: string, value = ''): boolean =>
 /** Returns the names that a file can make of its literals, as in `getenv(key.upper())`, each with that file. */
 export function capitalizedNames(sources: readonly Source[], mentions: readonly Mention[]): [string, string][] {
   const capitalizes = ({ text }: Source): boolean =>
-    /\.upper\b|to_?upper/i.test(text) && /environ|getenv|process\.env/i.test(text);
+    /\.upper\b|to_?upper|\.lower\b.*environ/i.test(text) && /environ|getenv|process\.env/i.test(text);
   if (!sources.some(capitalizes)) return [];
   return mentions.flatMap(({ text, file }) => (/^[a-z]\w+$/.test(text) ? [[text.toUpperCase(), file]] : []));
 }
@@ -64,7 +65,12 @@ export function readerFinder(draft: Draft, sources: readonly Source[], mentions:
     for (const [, bare, quoted, list] of unseen.matchAll(NAMED_READ))
       for (const name of (bare ?? quoted ?? list)?.match(/\w+/g) ?? [])
         if (name in process.env && !isOwn(name)) add(name);
-    if (takesAny) text.match(/(?<=["'])[A-Z][A-Z\d_]+(?=["'](?!\]\s*=[^=]|\s*:))/g)?.forEach(add);
+    // A key that follows a copy replaces its value, whereas any other can be a default that the copy replaces.
+    if (takesAny)
+      text
+        .replace(OVERRIDES, '')
+        .match(/(?<=["'])[A-Z][A-Z\d_]+(?=["'](?!\]\s*=[^=]))/g)
+        ?.forEach(add);
     // Pydantic's settings, and others with a prefix, search a copy of the variables.
     for (const [, prefix = ''] of text.matchAll(/env(?:var)?_prefix\W{1,6}["'](\w+)/g))
       prefixes.set(prefix.toUpperCase(), path);
