@@ -20,6 +20,7 @@ import { startFunction } from './post.ts';
 import { regional } from './regions.ts';
 import { putText, readText, s3Calls, s3Client } from './s3.ts';
 import { secretReader } from './secrets.ts';
+import { readErrors } from './server-errors.ts';
 import { countMessages, sqsClient } from './sqs.ts';
 
 /** A request for a custom resource cannot be larger, so no stored variables are. */
@@ -57,6 +58,7 @@ export function createCloud(
         return { state: State ?? 'initial', reason: Reason ?? null, description: Description ?? null };
       },
       readAlarms: ({ names }, options) => readAlarms(cloudwatch(), names, options),
+      readErrors: (call, options) => readErrors({ cloudwatch: cloudwatch(), elbv2 }, call, options),
       async requestNode({ slot }, { abortSignal }) {
         if (helper === null) throw new Error('SYNKTI_INTERRUPTION_FUNCTION is not set');
         return startFunction(config, helper, { slot }, abortSignal);

@@ -7,7 +7,7 @@ import { runScript } from '@synkti/aws/fallback/run';
 import { withRetries } from '@synkti/core/cloud/retry';
 import { call } from '@synkti/core/cloud/script';
 import { awaitProof, isDeploying, ROLLED_BACK, UNTRIED } from '@synkti/core/fallback/proof-wait';
-import { NOT_BAKED, unreadableAlarmsText } from '@synkti/core/fallback/rollout-wait';
+import { NOT_BAKED } from '@synkti/core/fallback/rollout-wait';
 import {
   failedProofResponse,
   NO_SHORTAGE,
@@ -18,6 +18,8 @@ import {
   type StackResponse,
   succeeded,
 } from '@synkti/core/fallback/stack';
+import { unreadableText } from '@synkti/core/release/server-errors';
+import { printable } from '@synkti/core/text/printable';
 import { after, type MonoMs } from '@synkti/core/time';
 import { SECOND_MS } from '@synkti/core/units';
 import { reportDeployment } from './deployment-events.ts';
@@ -80,11 +82,12 @@ async function awaitResponse(
   if (verdict.state === 'queued') return untriedResponse(UNTRIED);
   if (verdict.state === 'rolling' && verdict.alarmError === null) return finalResponse(verdict.text);
 
-  const text = verdict.state === 'rolling' ? unreadableAlarmsText(verdict.alarmError ?? '') : verdict.text;
+  const text = verdict.state === 'rolling' ? unreadableText(printable(verdict.alarmError ?? '')) : verdict.text;
   const prefix = hasFailed ? '' : 'The deployment cannot wait longer. ';
   const isLate = verdict.state === 'rolling' || (verdict.state === 'failed' && verdict.isLate === true);
   const failedAt = isLate ? 'rollout' : verdict.state === 'refused' ? 'launch' : 'trial';
-  const failure = failedProofResponse(`${prefix}${text}`, 'log' in verdict ? verdict.log : [], failedAt);
+  const { log = [], advice = [] } = 'log' in verdict ? verdict : {};
+  const failure = failedProofResponse(`${prefix}${text}`, log, failedAt, advice);
   if (type === 'Create') return failure;
   // A rollback is an update too, and it must not fail. Only fail an update if the stack's status can tell them apart.
   const options = { untilMs: after(parts.clock().nowMs, STATUS_RETRY_MS), configRetryMs: STATUS_RETRY_MS };

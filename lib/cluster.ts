@@ -177,7 +177,7 @@ export class SynktiCluster extends Construct implements ISynktiCluster {
     const main = this.#add(props.workload, props.loadBalancing ?? defaultLoadBalancing(props.workload), this);
     this.loadBalancer = main.loadBalancer;
     this.listener = main.listener;
-    this._deployment.bind(this.#addLifecycleResources(), fallback.lifecycle.policy);
+    this._deployment.bind(this.#addLifecycleResources());
 
     // Monitoring and validation.
     this.#metrics = main.targetGroup === undefined ? undefined : new ClusterMetrics(main.targetGroup);

@@ -28,10 +28,9 @@ export interface DeploymentOptions {
    */
   readonly alarms?: cloudwatch.IAlarm[];
   /**
-   * Add an alarm for each of the cluster's target groups that fires if its targets answer more than 5% of the requests
-   * with a 5xx status, in two of three minutes. A minute with fewer than 20 requests does not count. It requires an
-   * Application Load Balancer. The cluster's own load balancer adds an alarm for requests that get no response (502 and 504)
-   * in three minutes in a row, and a relay with `affinity` adds one for the requests that it sends directly to the nodes.
+   * Fail a deployment if the new version answers more than 5% of the requests with a 5xx status, or not at all (502 and 504).
+   * The rollout also waits up to five minutes for the metrics of its first nodes. It requires an Application Load Balancer, or
+   * a relay with `affinity`. The cluster also gets CloudWatch alarms on these metrics, for the target groups that the app creates.
    *
    * @default - true for a service with such a load balancer and a bake time of at least 6 minutes
    */

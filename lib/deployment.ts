@@ -21,6 +21,7 @@ import type { OwnCluster } from './own-cluster.ts';
 import { addPermissions, allow, type Permission } from './policy.ts';
 import type { Open } from './workload.ts';
 
+/** core/release/server-errors.ts has the same threshold. */
 const SERVER_ERROR_PERCENT = 5;
 /** With fewer requests in a minute, a single error would exceed the percentage. */
 const MIN_REQUESTS = 20;
@@ -35,8 +36,10 @@ const DEFAULT_SURGE_PERCENT = 25;
 const MAX_RESOURCES = 480;
 /** The error of a deployment that finds no quota prints this key: see core/fallback/untried.ts. */
 const IN_PLACE_KEY = 'synkti:replaceInPlace';
+/** The error of a deployment with too many server errors prints this key: see core/fallback/rollout-wait.ts. */
+const IGNORE_ERRORS_KEY = 'synkti:ignoreServerErrors';
 
-/** What an alarm on server errors would watch. */
+/** What an alarm on server errors would watch. The nodes find the metrics through the alarm: see aws/server-errors.ts. */
 interface ErrorSource {
   readonly subject: string;
   readonly metric: () => cloudwatch.IMetric;
@@ -54,6 +57,8 @@ export class Deployment {
   /** The keys are the IDs of the alarms. */
   readonly #errorSources = new Map<string, ErrorSource>();
   readonly #errorAlarms: string[] = [];
+  /** The workloads behind an Application Load Balancer that is not the cluster's own. */
+  readonly #sharedBalancers = new Set<string>();
   #mayReadAlarms = false;
   #hasRoomInSpec = true;
   #wait: ProofWait | undefined;
@@ -72,8 +77,8 @@ export class Deployment {
     return [...this.#alarms.keys()];
   }
 
-  get hasServerErrorAlarm(): boolean {
-    return this.#errorAlarms.length > 0;
+  get hasErrorMetrics(): boolean {
+    return this.#errorAlarms.length > 0 || this.#sharedBalancers.size > 0;
   }
 
   /** True if the app asks for the alarm, or if the default applies. In a short bake time, an alarm could not clear. */
@@ -108,19 +113,24 @@ export class Deployment {
   get written(): Open<DeploymentSpec> | undefined {
     const { bakeTime } = this;
     const percent = this.options.maxSurgePercent ?? (this.#hasDefaults ? DEFAULT_SURGE_PERCENT : 0);
+    const isSet = (key: string): boolean => String(this.#cluster.node.tryGetContext(key)) === 'true';
+    const counted = (names: string[]): string[] | undefined =>
+      names.length > 0 && this.wantsServerErrorAlarm ? names : undefined;
     const written = {
       bakeTimeMs: bakeTime?.toMilliseconds(),
       isBakeTimeDefault: (bakeTime !== undefined && this.options.bakeTime == null) || undefined,
       alarms: this.#alarms.size === 0 ? undefined : [...new Set(this.#alarms.values())],
-      errorAlarms: this.hasServerErrorAlarm && this.wantsServerErrorAlarm ? this.#errorAlarms : undefined,
+      errorAlarms: counted(this.#errorAlarms),
+      sharedBalancers: counted([...this.#sharedBalancers]),
+      ignoresErrors: (this.hasErrorMetrics && this.wantsServerErrorAlarm && isSet(IGNORE_ERRORS_KEY)) || undefined,
       maxSurgePercent: percent === 0 ? undefined : percent,
-      replacesInPlace: String(this.#cluster.node.tryGetContext(IN_PLACE_KEY)) === 'true' || undefined,
+      replacesInPlace: isSet(IN_PLACE_KEY) || undefined,
     };
     return Object.values(written).some((value) => value !== undefined) ? written : undefined;
   }
 
   /** Adds the alarms of the options, and keeps the wait long enough for them and for the bake time. */
-  bind(wait: ProofWait, lifecyclePolicy: iam.Policy): void {
+  bind(wait: ProofWait): void {
     this.#wait = wait;
     for (const alarm of this.options.alarms ?? []) this.addAlarm(alarm);
     if (this.isWatchedOnRequest) wait.extend();
@@ -128,7 +138,8 @@ export class Deployment {
     const visit = (node: IConstruct): void => {
       if (node !== this.#cluster) return;
       this.#addDefaults(wait);
-      if (this.hasServerErrorAlarm) addPermissions(lifecyclePolicy, countRequests());
+      if (this.hasErrorMetrics && this.wantsServerErrorAlarm)
+        addPermissions(this.#nodePolicy, countErrors(this.#sharedBalancers.size > 0));
     };
     Aspects.of(this.#cluster).add({ visit }, { priority: AspectPriority.MUTATING });
   }
@@ -174,6 +185,7 @@ export class Deployment {
 
   /** Each target group has its own alarm, so that the requests of a busy workload do not hide the errors of another. */
   addTargets(workload: string, targets: elbv2.ITargetGroup): void {
+    if (hasHttpMetrics(targets)) this.#sharedBalancers.add(workload);
     if (!(targets instanceof elbv2.ApplicationTargetGroup)) return;
     this.#addErrorSource(`ServerErrors-${workload}`, {
       subject: `the workload ${workload} answers`,
@@ -187,6 +199,7 @@ export class Deployment {
    * causes such errors too, for seconds that can lie in two minutes. So this alarm needs all three.
    */
   addOwnBalancer(workload: string, targets: elbv2.ApplicationTargetGroup): void {
+    this.#sharedBalancers.delete(workload);
     this.#addErrorSource(`UnansweredRequests-${workload}`, {
       subject: `the load balancer gets no response from the workload ${workload}, and so answers`,
       metric: () => new ClusterMetrics(targets).unansweredRequests(MIN_REQUESTS),
@@ -212,7 +225,7 @@ export class Deployment {
 
   #addErrorAlarm(id: string, { subject, metric, minutes = 2 }: ErrorSource): cloudwatch.Alarm {
     const alarm = new cloudwatch.Alarm(this.#cluster, id, {
-      alarmDescription: `Synkti cluster ${this.#cluster.clusterName}: ${subject} more than ${SERVER_ERROR_PERCENT}% of its requests with a 5xx status. This fails a deployment that is in progress.`,
+      alarmDescription: `Synkti cluster ${this.#cluster.clusterName}: ${subject} more than ${SERVER_ERROR_PERCENT}% of its requests with a 5xx status. Deployments are judged by the same metrics.`,
       metric: metric(),
       comparisonOperator: cloudwatch.ComparisonOperator.GREATER_THAN_THRESHOLD,
       threshold: SERVER_ERROR_PERCENT,
@@ -234,11 +247,18 @@ function canWatch(targets: elbv2.ApplicationTargetGroup, cluster: OwnCluster): b
   return listeners.length > 0 && listeners.every(comesFirst);
 }
 
-/** A deployment says so if its alarms on server errors had too few requests. */
-const countRequests = (): Permission =>
-  allow('CountRequests', ['cloudwatch:DescribeAlarms', 'cloudwatch:GetMetricData'], ['*'], {
-    wildcards: 'CloudWatch has no resource ARNs for metrics.',
-  });
+/** True for the target group of an Application Load Balancer, also if it is imported. */
+export const hasHttpMetrics = (targets: elbv2.ITargetGroup): boolean => 'registerConnectable' in targets;
+
+const countErrors = (findsBalancers: boolean): Permission =>
+  allow(
+    'CountErrors',
+    ['cloudwatch:GetMetricData', ...(findsBalancers ? ['elasticloadbalancing:DescribeTargetGroups'] : [])],
+    ['*'],
+    {
+      wildcards: 'Neither metrics nor the Describe actions of Elastic Load Balancing have resource ARNs.',
+    },
+  );
 
 const readAlarms = (): Permission =>
   allow('ReadAlarms', ['cloudwatch:DescribeAlarms'], ['*'], {

@@ -35,7 +35,7 @@ const FEW_REPORTS = 10;
 const MAX_REPORT = 65_536;
 
 /** The calls that only one function makes, so that the bundles of the others need no client for them. */
-export type OwnCalls = (config: ClientConfig) => Pick<Handlers<FallbackCalls>, 'countRequests' | 'createSpotRole'>;
+export type OwnCalls = (config: ClientConfig) => Pick<Handlers<FallbackCalls>, 'createSpotRole'>;
 
 /** Makes the AWS calls of the fallback functions. */
 export function createFallbackCloud(config: ClientConfig, ownCalls?: OwnCalls) {
@@ -49,7 +49,6 @@ export function createFallbackCloud(config: ClientConfig, ownCalls?: OwnCalls) {
     ...fallbackS3Calls(s3),
     findInstanceTypes: ({ requirements }, options) => findInstanceTypes(ec2(), requirements, options),
 
-    countRequests: () => Promise.reject(new Error('Only the lifecycle function reads metrics.')),
     createSpotRole: () => Promise.reject(new Error('Only the lifecycle function creates roles.')),
     ...ownCalls?.(config),
 

@@ -55,6 +55,17 @@ export interface NodeCalls extends CloudCalls {
   readTargetHealth(call: Target): TargetHealth;
   /** Returns those of the CloudWatch alarms that exist. */
   readAlarms(call: { names: readonly string[] }): readonly AlarmView[];
+  /**
+   * Returns the counts of requests and server errors in the metrics of these alarms and of these target groups, and the IDs
+   * of the groups' healthy targets.
+   */
+  readErrors(call: {
+    alarms: readonly string[];
+    targetGroupArns: readonly string[];
+    fromMs: WallMs;
+    untilMs: WallMs;
+    periodMs: number;
+  }): { readonly series: readonly ErrorSeries[]; readonly healthyTargets: readonly string[] };
   /** Asks the fallback function `interruption` to fill a slot, and does not wait. See fallback/functions.ts. */
   requestNode(call: { slot: number }): null;
 }
@@ -88,6 +99,15 @@ export interface AlarmView {
   readonly sinceMs: WallMs;
   /** CloudWatch's explanation of the state. */
   readonly reason: string;
+}
+
+/** The requests, and those of them that have failed in one way, such as with a 5xx status or without a response. */
+export interface ErrorSeries {
+  readonly name: string;
+  /** In how many minutes a single node's failure can cause these errors. */
+  readonly sparedMinutes: number;
+  /** The periods that had requests, each with its start. */
+  readonly points: readonly { readonly atMs: WallMs; readonly requests: number; readonly errors: number }[];
 }
 
 /** The constraint for an interface that declares calls, such as {@link CloudCalls}. */

@@ -48,8 +48,6 @@ export interface FallbackCalls extends CloudCalls {
   readMarker(call: { bucket: string; key: string }): WallMs | null;
   /** Starts deleting a stack. It also succeeds if the stack no longer exists. */
   deleteStack(call: { stackId: string }): null;
-  /** Returns the requests of each minute that has data, from the metric `requests` of an alarm on server errors. */
-  countRequests(call: { alarm: string; fromMs: WallMs; untilMs: WallMs }): readonly number[];
   /** Creates the service-linked role for Spot Instances. It fails if the account has it already. */
   createSpotRole(call: object): null;
   /** Reads the status of a stack, such as `UPDATE_ROLLBACK_IN_PROGRESS`. */

@@ -12,6 +12,8 @@ import { call, conditionalUpdate, type Decision, now, pause, type Script } from 
 import { invariant } from '../invariant.ts';
 import { NODE_TIMINGS } from '../node/timings.ts';
 import { isMachineCurrent } from '../release/drift.ts';
+import { isLimitedToFirstBatch, metricsWaitMs } from '../release/first-batch.ts';
+import { isOutdatedNode } from '../release/node-versions.ts';
 import { pinsText } from '../release/pins.ts';
 import {
   isProofOf,
@@ -23,14 +25,15 @@ import {
   type Trial,
   trialText,
 } from '../release/record.ts';
-import { describeRollout, type RolloutSummary } from '../release/rollout.ts';
+import { describeRollout, isRestored, type RolloutSummary } from '../release/rollout.ts';
+import { TOO_MANY_ERRORS } from '../release/server-errors.ts';
 import { lacksTrialNode, mustBeTried } from '../release/untried.ts';
 import { resized, sizedSpec, sizeText } from '../scaling/size.ts';
 import { withoutPlan } from '../scaling/slot-plan.ts';
 import { readSize } from '../scaling/stored-size.ts';
 import { failedBoots, hasFailedToBoot, isBootOverdue, isLiveNode, isServing } from '../slots/nodes.ts';
 import { deployedSpecVersion } from '../spec/commands.ts';
-import { requiresAlarms } from '../spec/deployment.ts';
+import { rejectsErrors, requiresAlarms } from '../spec/deployment.ts';
 import { trialTimeoutMs } from '../spec/policy.ts';
 import { isCurrent, workloadsDigest } from '../spec/revision.ts';
 import { isPaused, runsTasks, type Spec } from '../spec/spec.ts';
@@ -43,7 +46,7 @@ import { type ClusterLocation, readCluster } from './cluster-snapshot.ts';
 import { quoteConsole } from './consoles.ts';
 import { ADVICE_BY_END_REASON, CLOCK_SKEW_MS, fillEmptySlots } from './deployment.ts';
 import { limitWaitText } from './limit-wait.ts';
-import { bakedText, OUT_OF_TIME, quietAlarmsText, STALLED, unusedAlarmsText } from './rollout-wait.ts';
+import { bakedText, IGNORE_ERRORS, OUT_OF_TIME, STALLED, unusedAlarmsText } from './rollout-wait.ts';
 import { explainUntried, waitsForLimit } from './untried.ts';
 
 /** Explains to the user why a version has not proved itself. */
@@ -53,6 +56,8 @@ interface Problem {
   readonly log: readonly string[];
   /** True if an agent has reported the problem. Otherwise, the text is a guess from the state of the nodes. */
   readonly isReported?: true;
+  /** Further lines that say what to do. */
+  readonly advice?: readonly string[];
 }
 
 /** Where the version stands. A verdict is logged as it is, so its field names are part of the log format. */
@@ -74,7 +79,8 @@ export type Verdict =
 export const UNTRIED =
   'No node has stayed healthy with this version yet, because none could start with it. Usually, capacity or quota is missing. The agents keep trying. To follow them, run: synkti status.';
 
-export const ROLLED_BACK = 'CloudFormation restored this version in a rollback.';
+export const ROLLED_BACK =
+  'CloudFormation has rolled the stack back. To see which nodes run this version, run: synkti status.';
 
 export interface WaitOptions {
   readonly cluster: ClusterLocation;
@@ -136,13 +142,10 @@ function* poll({ cluster, stackId, untilMs, isLast, hasNoNodes }: WaitOptions, w
       if (verdict.state !== 'failed') yield* keepTrialNode(facts, untilMs, wait);
       else if (facts.spec.scaling?.heldUntilMs !== undefined) wait.heldSpec = facts.spec;
       if (verdict.state === 'failed') return { ...verdict, text: yield* withConsole(verdict, facts, untilMs) };
-      const hasRunOut = verdict.state === 'queued' && isLast && isLastPoll && mustBeTried(facts.spec, facts.record);
+      const hasRunOut = verdict.state === 'queued' && isLast && isLastPoll && mustGetNode(facts);
       if (verdict.state === 'refused' || hasRunOut)
         return { state: 'refused', text: yield* explainUntried(facts, wallMs) };
-      if (verdict.state === 'proven') {
-        const notes = (yield* quietAlarmsText(facts.spec, facts.record)) + pinsText(facts.record?.proven ?? {});
-        return { ...verdict, text: verdict.text + notes };
-      }
+      if (verdict.state === 'proven') return { ...verdict, text: verdict.text + pinsText(facts.record?.proven ?? {}) };
       rolling = verdict.state === 'rolling' ? verdict : null;
     } else if (rolling !== null) {
       // An outage must not fail a version that has proved itself.
@@ -191,10 +194,13 @@ function recordedFailure({ spec, record }: ReleaseFacts, specVersion: number): V
   const isOwn =
     trial?.hasFailed && trial.specVersion >= Math.min(specVersion, spec.version) && isCurrent(trial.revision, spec);
   if (!isOwn || isProofOf(spec, record?.proven)) return null;
-  const problem = describeTrialProblem(trial);
+  const problem = {
+    ...describeTrialProblem(trial),
+    ...(trial.reason.startsWith(TOO_MANY_ERRORS) && { advice: IGNORE_ERRORS }),
+  };
   const rollout = describeRollout(spec, record);
   if (rollout?.phase !== 'failed' || rollout.isPast) return { state: 'failed', ...problem };
-  return { state: 'failed', isLate: true, ...problem, text: problem.text + unusedAlarmsText(rollout, spec) };
+  return { state: 'failed', isLate: true, ...problem, text: problem.text + unusedAlarmsText(rollout) };
 }
 
 /** Adds the report of a node that could not start to the text of a failure. Without a report, the text stays as it is. */
@@ -215,6 +221,17 @@ function* withConsole({ text, isReported }: Problem, facts: ReleaseFacts, untilM
   return quotation === null ? text : `${text} ${quotation}`;
 }
 
+/** True if the spec has returned to an earlier version, but all nodes still run another one. */
+function isRestoredWithoutNode({ spec, record, nodes }: ReleaseFacts): boolean {
+  const live = nodes.filter(isLiveNode);
+  const hasVersion = (node: NodeView): boolean => isServing(node) && !isOutdatedNode(node, spec, record);
+  return isRestored(spec, record) && live.some((node) => isOutdatedNode(node, spec, record)) && !live.some(hasVersion);
+}
+
+/** True if the deployment fails unless a node can be launched with its version. */
+const mustGetNode = (facts: ReleaseFacts): boolean =>
+  mustBeTried(facts.spec, facts.record) || isRestoredWithoutNode(facts);
+
 const NO_NODES = 'The cluster has no nodes, so none has run this version.';
 const CUT_SHORT = 'The cluster has scaled to zero, so the version is judged when it runs again.';
 
@@ -225,9 +242,13 @@ function judgeVersion(facts: ReleaseFacts, idleMs: number, wallMs: WallMs): Verd
   const last = describeRollout(spec, facts.record);
   const rollout = last?.isPast === false ? last : null;
   const graceMs = GRACE_IN_SPEC_POLLS * specPollMs(spec);
-  const needsTrial = mustBeTried(spec, facts.record);
+  const needsTrial = mustGetNode(facts);
   if (spec.desired === 0 && !lacksTrialNode(facts.spec, facts.record, wallMs))
     return { state: 'untried', text: rollout && rollout.phase !== 'baked' ? CUT_SHORT : NO_NODES };
+  if (release.state === 'proven' && isRestoredWithoutNode(facts)) {
+    const isIdle = facts.nodes.filter(isLiveNode).every(isServing);
+    return isIdle && idleMs >= graceMs ? { state: 'refused', text: '' } : { state: 'queued', isIdle };
+  }
   if (release.state === 'proven') return judgeRollout(facts, rollout, release.version, { idleMs, graceMs, wallMs });
   if (isPaused(spec.policy, wallMs) && !needsTrial) {
     return {
@@ -263,17 +284,19 @@ function judgeVersion(facts: ReleaseFacts, idleMs: number, wallMs: WallMs): Verd
 
 /** @param rollout null if the version needs none */
 function judgeRollout(
-  { spec, nodes }: ReleaseFacts,
+  { spec, nodes, record }: ReleaseFacts,
   rollout: RolloutSummary | null,
   proof: ProvenVersion,
   { idleMs, graceMs, wallMs }: { readonly idleMs: number; readonly graceMs: number; readonly wallMs: WallMs },
 ): Verdict {
-  const unused = unusedAlarmsText(rollout, spec);
+  const unused = unusedAlarmsText(rollout);
   if (rollout?.phase === 'replacing' || rollout?.phase === 'baking') {
     // A full quota or a long task can hold up the other nodes for hours. Only an app with its own bake time waits for that.
     const mayGiveUp = spec.deployment?.isBakeTimeDefault === true && rollout.phase === 'replacing';
-    const isIdle = mayGiveUp && nodes.filter(isLiveNode).every(isServing);
-    const waitsForTasks = runsTasks(spec) && wallMs - proof.atMs >= rollout.bakeTimeMs + graceMs;
+    const waitsForMetrics = rollout.waitingSinceMs !== null && isLimitedToFirstBatch(spec, record, wallMs);
+    const isIdle = mayGiveUp && !waitsForMetrics && nodes.filter(isLiveNode).every(isServing);
+    const metricsMs = rejectsErrors(spec) ? metricsWaitMs(spec) : 0;
+    const waitsForTasks = runsTasks(spec) && wallMs - proof.atMs >= rollout.bakeTimeMs + graceMs + metricsMs;
     if ((isIdle && idleMs >= graceMs) || (mayGiveUp && waitsForTasks))
       return { state: 'untried', text: STALLED + unused };
     const alarmError = requiresAlarms(spec) ? rollout.alarmError : null;

@@ -228,9 +228,10 @@ export function failedProofResponse(
   problem: string,
   log: readonly string[],
   stage: keyof typeof FAILURE_SUMMARIES = 'trial',
+  advice: readonly string[] = [],
 ): StackResponse {
-  const headline =
-    truncate(`${FAILURE_SUMMARIES[stage]} ${problem}`, MAX_RESULT_BYTES) + (stage === 'rollout' ? STILL_SERVES : '');
+  const summary = truncate(`${FAILURE_SUMMARIES[stage]} ${problem}`, MAX_RESULT_BYTES);
+  const headline = [summary + (stage === 'rollout' ? STILL_SERVES : ''), ...advice].join('\n');
   let reason = headline;
   for (let count = 1; count <= log.length; count++) {
     const lines = log.slice(-count).map((line) => truncate(line, MAX_LOG_LINE_BYTES));

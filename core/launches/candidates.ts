@@ -2,6 +2,7 @@
 
 import type { NodeView } from '../cloud/calls.ts';
 import { differsOnlyInImage, isMachineCurrent } from '../release/drift.ts';
+import { isLimitedToFirstBatch } from '../release/first-batch.ts';
 import { type ReleaseRecord, releaseState } from '../release/record.ts';
 import { leavesFirst } from '../release/rollout.ts';
 import { hasOnlyFailedVersion, provenSpec } from '../release/versions.ts';
@@ -75,6 +76,7 @@ export function nodesInAvoidedZones({ spec, live, release, specChangedMs }: Cand
 export function outdatedNodes({ spec, live, release = null, wallMs, specChangedMs }: CandidateFacts): Candidate[] {
   // A replacement would get the version that worked before, and so be just as outdated.
   if (releaseState(spec, release).state === 'failed' && !hasOnlyFailedVersion(spec, release)) return [];
+  if (isLimitedToFirstBatch(spec, release, wallMs) && release?.rollout?.firstBatch !== undefined) return [];
   const dueMs = specChangedMs + AGENT_HEAD_START_MS;
   const hasOldTemplate = ({ templateVersion = null, templateDigest }: NodeView): boolean =>
     templateVersion !== null && !isTemplateCurrent({ templateVersion, templateDigest }, spec.launch);

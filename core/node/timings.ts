@@ -38,8 +38,8 @@ const LAN = {
   brokenMs: 60_000,
   /** How long a node must be healthy with a new version to prove it. A higher value catches later crashes. */
   provingMs: 60_000,
-  /** How late an alarm on a load balancer's metrics is. Until then, it may be about the former version. */
-  alarmDelayMs: 180_000,
+  /** The period of the metrics on server errors, which the rules call a minute. Only the emulator has shorter ones. */
+  metricPeriodMs: 60_000,
   /** The interval between reads of a target's health during a proof. A wanted lock is polled at the same rate. */
   proofPollMs: 5_000,
   /** The interval between reads of a target's health afterwards, for a workload that only the load balancer checks. */
@@ -88,7 +88,7 @@ export const NODE_TIMINGS: Readonly<Record<'lan' | 'local', NodeTimings>> = {
     indexRetryMs: 10_000,
     brokenMs: 6_000,
     provingMs: 10_000,
-    alarmDelayMs: 18_000,
+    metricPeriodMs: 5_000,
     proofPollMs: 1_000,
     targetPollMs: 3_000,
     restartAfterMs: 5_000,

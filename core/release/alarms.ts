@@ -1,15 +1,13 @@
 /**
- * Decides which alarms judge a rollout. The first row that applies to a firing alarm gives it its role:
+ * Decides which of the app's own alarms judge a rollout. The first row that applies to a firing alarm gives it its role:
  *
- *     it is an error alarm that this deployment has created          ignored: nobody knows how the former version did
  *     nothing served at the start, and it fires within ten minutes   ignored: it is about the outage that the version may fix
  *     it began before the start, while a rejected version ran        deferred: it must have cleared when the bake time ends
  *     it was firing at the start                                     ignored: the version cannot be its cause
- *     it is an error alarm, and fires in the first three minutes     deferred: it may report errors of the former version
  *     any other                                                      it fails the rollout
  *
  * A version whose bake time was cut short returns in a rollback or in a start from zero, and either can have alarms
- * of its own. So the alarms of the second and the last row are deferred for it.
+ * of its own. So the alarms of the first and the last row are deferred for it.
  *
  * An alarm keeps its role if it clears, because the former version still serves, and can make it fire again.
  */
@@ -26,30 +24,14 @@ import type { Rollout } from './rollout-format.ts';
  */
 const OUTAGE_ALARM_MS = 10 * MINUTE_MS;
 
-/** A rollout, with what the node knows about the construct's alarms on server errors. */
-export interface JudgedRollout extends Rollout {
-  readonly errorAlarms: readonly string[];
-  /** Those that an earlier deployment had already. */
-  readonly knownAlarms: readonly string[];
-  /** How long after the version's first requests they may still be about the former version. */
-  readonly alarmDelayMs: number;
-}
-
-const isNewAlarm = ({ name }: AlarmView, { errorAlarms, knownAlarms }: JudgedRollout): boolean =>
-  errorAlarms.includes(name) && !knownAlarms.includes(name);
-
-const isEarly = ({ name, sinceMs }: AlarmView, { errorAlarms, servedMs, alarmDelayMs }: JudgedRollout): boolean =>
-  errorAlarms.includes(name) && sinceMs < (servedMs ?? sinceMs) + alarmDelayMs;
-
-type AlarmRole = 'new' | 'outage' | 'deferred' | 'earlier' | 'counts';
+type AlarmRole = 'outage' | 'deferred' | 'earlier' | 'counts';
 
 /**
  * Decides whether an alarm fails the rollout, is deferred to the end of the bake time, or is ignored. The table at the
  * top of this file has the rules.
  */
-function alarmRole(alarm: AlarmView, rollout: JudgedRollout): AlarmRole {
+function alarmRole(alarm: AlarmView, rollout: Rollout): AlarmRole {
   const { name, isFiring, sinceMs } = alarm;
-  if (rollout.newAlarms?.includes(name) || isNewAlarm(alarm, rollout)) return 'new';
   if (rollout.outageAlarms?.includes(name)) return 'outage';
   if (rollout.deferredAlarms?.includes(name)) return 'deferred';
   if (rollout.ignoredAlarms.includes(name)) return 'earlier';
@@ -57,7 +39,7 @@ function alarmRole(alarm: AlarmView, rollout: JudgedRollout): AlarmRole {
   const { startedMs, resumedMs, isInOutage = false, failedBy = [], rejectedRuns = [] } = rollout;
   if (sinceMs > startedMs && resumedMs !== undefined) return 'deferred';
   if (sinceMs > startedMs && isAboutOutage(alarm, rollout)) return 'outage';
-  if (sinceMs > startedMs) return isEarly(alarm, rollout) ? 'deferred' : 'counts';
+  if (sinceMs > startedMs) return 'counts';
   const isOfRejected =
     failedBy.some((failure) => failure.name === name && sinceMs <= failure.atMs) ||
     rejectedRuns.some(({ fromMs, untilMs = startedMs }) => fromMs < sinceMs && sinceMs <= untilMs);
@@ -67,20 +49,12 @@ function alarmRole(alarm: AlarmView, rollout: JudgedRollout): AlarmRole {
 /**
  * True if the rollout started in an outage, and the alarm began to fire within `OUTAGE_ALARM_MS` of its latest start.
  */
-function isAboutOutage({ name, sinceMs }: AlarmView, rollout: JudgedRollout): boolean {
+function isAboutOutage({ sinceMs }: AlarmView, rollout: Rollout): boolean {
   const { startedMs, resumedMs = startedMs, isInOutage = false } = rollout;
-  if (rollout.isHeld && rollout.errorAlarms.includes(name)) return false;
   return isInOutage && sinceMs <= resumedMs + OUTAGE_ALARM_MS;
 }
 
-const ALARM_LIST_KEYS = [
-  'ignoredAlarms',
-  'newAlarms',
-  'outageAlarms',
-  'deferredAlarms',
-  'firingAlarms',
-  'missingAlarms',
-] as const;
+const ALARM_LIST_KEYS = ['ignoredAlarms', 'outageAlarms', 'deferredAlarms', 'firingAlarms', 'missingAlarms'] as const;
 
 export type AlarmLists = Readonly<Record<(typeof ALARM_LIST_KEYS)[number], readonly string[]>>;
 
@@ -88,21 +62,16 @@ export type AlarmLists = Readonly<Record<(typeof ALARM_LIST_KEYS)[number], reado
  * Sorts the named alarms by their roles into the lists that the rollout stores.
  * @param found those of the named alarms that CloudWatch knows
  */
-export function classifyAlarms(
-  names: readonly string[],
-  found: readonly AlarmView[],
-  rollout: JudgedRollout,
-): AlarmLists {
+export function classifyAlarms(names: readonly string[], found: readonly AlarmView[], rollout: Rollout): AlarmLists {
   const find = (name: string): AlarmView | undefined => found.find((alarm) => alarm.name === name);
   const quiet = { isFiring: false, sinceMs: rollout.startedMs, reason: '' };
   const withRole = (...roles: readonly AlarmRole[]): string[] =>
     names.filter((name) => roles.includes(alarmRole(find(name) ?? { name, ...quiet }, rollout)));
   return {
-    ignoredAlarms: withRole('new', 'outage', 'deferred', 'earlier'),
-    newAlarms: withRole('new'),
+    ignoredAlarms: withRole('outage', 'deferred', 'earlier'),
     outageAlarms: withRole('outage'),
     deferredAlarms: withRole('deferred'),
-    firingAlarms: withRole('new', 'outage', 'earlier').filter((name) => find(name)?.isFiring),
+    firingAlarms: withRole('outage', 'earlier').filter((name) => find(name)?.isFiring),
     missingAlarms: names.filter((name) => find(name) === undefined),
   };
 }
@@ -111,30 +80,23 @@ export const hasSameAlarmLists = (rollout: Rollout, lists: AlarmLists): boolean 
   ALARM_LIST_KEYS.every((list) => `${rollout[list] ?? []}` === `${lists[list]}`);
 
 /** Returns the alarms that fail the rollout now. */
-export const failingAlarms = (found: readonly AlarmView[], rollout: JudgedRollout, isBakeOver: boolean): AlarmView[] =>
+export const failingAlarms = (found: readonly AlarmView[], rollout: Rollout, isBakeOver: boolean): AlarmView[] =>
   found.filter((alarm) => {
     const role = alarm.isFiring ? alarmRole(alarm, rollout) : null;
     return role === 'counts' || (role === 'deferred' && (isBakeOver || isNewInBakeTime(alarm, rollout)));
   });
 
 /**
- * True if an alarm began to fire in the bake time, and is neither early nor about an outage. No other version serves
+ * True if an alarm began to fire in the bake time, and is not about an outage. No other version serves
  * in the bake time, so only this one can make an alarm fire again.
  */
-const isNewInBakeTime = (alarm: AlarmView, rollout: JudgedRollout): boolean =>
-  alarm.sinceMs > (rollout.bakingSinceMs ?? alarm.sinceMs) &&
-  !isAboutOutage(alarm, rollout) &&
-  !isEarly(alarm, rollout);
-
-const firedEarlier = (alarm: string): string => `The alarm ${alarm} fired in an earlier deployment`;
-
-/** Reads the reason that a release record has stored, which alone says that the alarm has never cleared. */
-export const hasNeverCleared = (alarm: string, reason: string): boolean => reason.startsWith(firedEarlier(alarm));
+const isNewInBakeTime = (alarm: AlarmView, rollout: Rollout): boolean =>
+  alarm.sinceMs > (rollout.bakingSinceMs ?? alarm.sinceMs) && !isAboutOutage(alarm, rollout);
 
 /** Returns the text that tells the user why this alarm has failed the rollout. */
 export function alarmReason({ name, sinceMs, reason }: AlarmView, { startedMs }: Rollout): string {
   if (sinceMs > startedMs) return `The alarm ${name} fired. ${reason}`.trimEnd();
-  return `${firedEarlier(name)}, and still fires at the end of the bake time. If this version is not the cause, deploy it without that alarm.`;
+  return `The alarm ${name} fired in an earlier deployment, and still fires at the end of the bake time. If this version is not the cause, deploy it without that alarm.`;
 }
 
 /** Returns the rollout's `failedBy` with these alarms added. */

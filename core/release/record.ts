@@ -16,7 +16,8 @@ import { POOL, type Spec } from '../spec/spec.ts';
 import type { WallMs } from '../time.ts';
 import { fallbackCandidates } from './fallback.ts';
 import { isProofOf, type ProvenVersion, readProvenVersion, type VersionHistory } from './proven-version.ts';
-import { alarms, line, name, type Rollout, readRollout, specVersion, time } from './rollout-format.ts';
+import { line, name, type Rollout, readRollout, specVersion, time } from './rollout-format.ts';
+import type { Counts } from './server-errors.ts';
 
 export { isProofOf, type ProvenVersion, type Subnet, workloadsOf } from './proven-version.ts';
 
@@ -70,8 +71,8 @@ export interface ReleaseRecord extends VersionHistory {
    * only keeps `synkti status` from calling that version new.
    */
   readonly forgotten?: string;
-  /** The alarms on server errors that the cluster had when no rollout was open: see alarms.ts. Absent: none. */
-  readonly knownAlarms?: readonly string[];
+  /** The counts in the bake time of the last version that has baked: see server-errors.ts. Absent: unknown. */
+  readonly usualErrors?: readonly (Counts & { readonly name: string })[] | undefined;
   /** The last slot whose node has left to make room for a trial: see node/release/room.ts. */
   readonly vacated?: VacatedSlot;
 }
@@ -179,13 +180,15 @@ function readRecord(field: Field): ReleaseRecord {
       'rollout',
       'earlier',
       'forgotten',
-      'knownAlarms',
+      'usualErrors',
       'vacated',
     ),
     ...field.fields({
       rollout: optional(readRollout),
       forgotten: optional(name),
-      knownAlarms: optional(alarms),
+      usualErrors: optional((list) =>
+        list.list(0, 500).map((one) => one.kept({ name: line, requests: count, errors: count })),
+      ),
       vacated: optional((one) => one.kept({ slot: count, generation: count, revision: name, specVersion })),
       earlier: optional((list) => list.list(0, 100).map(readProvenVersion)),
       avoidedZones: optional((zones) => zones.list(0, 100).map(POOL.zone)),

@@ -3,11 +3,11 @@ import type { AlarmView } from '../cloud/calls.ts';
 import { mustExist } from '../invariant.ts';
 import { isCurrent, wantedRevision } from '../spec/revision.ts';
 import type { Spec } from '../spec/spec.ts';
-import { type WallMs, wallMs } from '../time.ts';
+import { after, type WallMs, wallMs } from '../time.ts';
 import { type AlarmLists, failuresByAlarms } from './alarms.ts';
 import { isProofOf, type ProvenVersion, type ReleaseRecord, type Trial } from './record.ts';
 import { currentRollout } from './rollout.ts';
-import type { NodeFailure, Rollout } from './rollout-format.ts';
+import { MAX_LINE_LENGTH, type NodeFailure, type Rollout } from './rollout-format.ts';
 import {
   deployedVersion,
   isRejected,
@@ -24,26 +24,35 @@ export interface RolloutStart {
   readonly isInOutage: boolean;
 }
 
+/** What the counts of server errors say about a version that has baked. */
+export interface BakeResult extends Pick<ReleaseRecord, 'usualErrors'> {
+  readonly note?: string | undefined;
+}
+
 export type RolloutEvent =
   | RolloutStart
   | { readonly type: 'alarms-read'; readonly lists: Partial<AlarmLists> }
   | { readonly type: 'alarms-unreadable'; readonly error: string }
   | { readonly type: 'node-failed'; readonly failures: readonly NodeFailure[]; readonly restartsBakeTime: boolean }
   | { readonly type: 'observed'; readonly untilMs: WallMs; readonly gapMs: number }
+  | { readonly type: 'counts-read'; readonly error: string | null }
+  | { readonly type: 'first-batch-serves'; readonly percent: number }
   | {
       readonly type:
         | 'served'
+        | 'first-batch-passed'
         | 'rejected-nodes-gone'
         | 'serves-everywhere'
         | 'outdated-node-found'
-        | 'baked'
         | 'dropped';
     }
-  | { readonly type: 'failed'; readonly trial: Trial; readonly alarms: readonly AlarmView[] }
+  | ({ readonly type: 'baked' } & BakeResult)
+  | { readonly type: 'failed'; readonly trial: Trial; readonly alarms: readonly AlarmView[]; readonly metrics?: string }
   /** The spec has another version. */
   | { readonly type: 'left' };
 
 const MAX_REJECTED_RUNS = 10;
+const MAX_GAPS = 10;
 
 /** True if nodes with a rejected version may still be running. */
 export const hasRejectedRun = (rollout: Rollout | undefined): boolean =>
@@ -79,7 +88,7 @@ export function advanceRollout(spec: Spec, record: ReleaseRecord, event: Rollout
     );
   }
   if (!mustExist(rollout, 'Only a rollout that has started has other events.')) return record;
-  const { bakingSinceMs: _, observedMs: __, unobservedMs = 0, ...replacing } = rollout;
+  const { bakingSinceMs: _, observedMs: __, gaps = [], unobservedMs = 0, ...replacing } = rollout;
   switch (event.type) {
     case 'alarms-read': {
       const { alarmError: _, ...readable } = rollout;
@@ -87,25 +96,45 @@ export function advanceRollout(spec: Spec, record: ReleaseRecord, event: Rollout
     }
     case 'alarms-unreadable':
       return withRollout({ ...rollout, alarmError: event.error });
+    case 'counts-read': {
+      const { countsError: _, ...readable } = rollout;
+      return withRollout({ ...readable, ...(event.error !== null && { countsError: event.error }) });
+    }
+    case 'first-batch-serves':
+      return withRollout({ ...rollout, firstBatch: { sinceMs: nowMs, percent: event.percent } });
+    case 'first-batch-passed':
+      return withRollout({
+        ...rollout,
+        ...(rollout.firstBatch && { firstBatch: { ...rollout.firstBatch, passedMs: nowMs } }),
+      });
     case 'node-failed':
       return withRollout({ ...(event.restartsBakeTime ? replacing : rollout), failures: event.failures });
     case 'served':
       return withRollout({ ...rollout, servedMs: nowMs });
     case 'serves-everywhere':
       return withRollout({ ...replacing, bakingSinceMs: nowMs });
-    case 'observed':
-      return withRollout({ ...rollout, observedMs: event.untilMs, unobservedMs: unobservedMs + event.gapMs });
+    case 'observed': {
+      const fromMs = rollout.observedMs ?? rollout.bakingSinceMs ?? nowMs;
+      const gap = event.gapMs > 0 && {
+        gaps: [...gaps, { fromMs, untilMs: after(fromMs, event.gapMs) }].slice(-MAX_GAPS),
+      };
+      return withRollout({ ...rollout, ...gap, observedMs: event.untilMs, unobservedMs: unobservedMs + event.gapMs });
+    }
     case 'outdated-node-found':
       return withRollout(replacing);
-    case 'baked':
-      return withRollout({ ...rollout, result: 'baked', endedMs: nowMs }, { verdict: 'good' });
+    case 'baked': {
+      const note = event.note !== undefined && { note: event.note.slice(0, MAX_LINE_LENGTH) };
+      const baked = withRollout({ ...rollout, ...note, result: 'baked', endedMs: nowMs }, { verdict: 'good' });
+      return { ...baked, usualErrors: event.usualErrors };
+    }
     case 'dropped':
       return withRollout({ ...rollout, result: event.type, endedMs: nowMs });
     case 'failed': {
       const { alarms } = event;
       // The spec can have changed while the report waited for S3.
       const trial = { ...event.trial, specVersion: spec.version, atMs: nowMs };
-      const cause = alarms[0] && { alarm: alarms[0].name, failedBy: failuresByAlarms(rollout, alarms) };
+      const alarm = alarms[0]?.name ?? event.metrics;
+      const cause = alarm !== undefined && { alarm, failedBy: failuresByAlarms(rollout, alarms) };
       const failed: Rollout = { ...rollout, ...cause, result: 'failed', reason: trial.reason, endedMs: trial.atMs };
       return { ...withRollout(withRejectedRun(failed, rollout.startedMs), { verdict: 'failed' }), trial };
     }
@@ -125,14 +154,12 @@ export function advanceRollout(spec: Spec, record: ReleaseRecord, event: Rollout
 /** Creates the rollout of the spec's version, and carries over what earlier rollouts have learned about alarms. */
 function newRollout(spec: Spec, record: ReleaseRecord, start: RolloutStart, nowMs: WallMs): Rollout {
   const failedBy = record.rollout === undefined ? [] : failuresByAlarms(record.rollout);
-  const isHeld = spec.deployment?.errorAlarms !== undefined && nowMs < (spec.scaling?.heldUntilMs ?? 0);
   const rollout: Rollout = {
     revision: wantedRevision(spec),
     specVersion: spec.version,
     startedMs: wallMs(spec.changedMs ?? nowMs),
     isFirst: !start.servesOtherVersion && (record.proven === null || record.proven.isDormant === true),
     ...(start.isInOutage && { isInOutage: true }),
-    ...(isHeld && { isHeld }),
     ...(failedBy.length > 0 && { failedBy }),
     ...(record.rollout?.rejectedRuns && { rejectedRuns: record.rollout.rejectedRuns }),
     ignoredAlarms: [],

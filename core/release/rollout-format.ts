@@ -44,16 +44,20 @@ const ROLLOUT = {
   resumedMs: optional(time),
   /** True if no earlier version was serving, so that there is nothing with which an alarm could compare this one. */
   isFirst: (field) => field.boolean(false),
-  /** True if the deployment has started the only node. Any server error is then that of this version. */
-  isHeld: optional((field) => field.boolean(false)),
   /** True if no node was healthy at the start. */
   isInOutage: optional((field) => field.boolean(false)),
-  /** When a node first served with the version. Only a cluster with an alarm on server errors notes it. */
+  /** When a node first served with the version. Only a cluster that counts server errors notes it. */
   servedMs: optional(time),
-  /** The alarms that do not stop the rollout: see alarms.ts. They include those of the next three lists. */
+  /** Since when the first batch serves, its part of the nodes, and when its metrics passed: see first-batch.ts. */
+  firstBatch: optional((field) =>
+    field.kept({ sinceMs: time, percent: (one) => one.integer(1, 99), passedMs: optional(time) }),
+  ),
+  /** Why the counts of server errors cannot be read. It is absent if they can. */
+  countsError: optional(line),
+  /** What the user should know about the server errors of a version that has baked. */
+  note: optional(line),
+  /** The alarms that do not stop the rollout: see alarms.ts. They include those of the next two lists. */
   ignoredAlarms: alarms,
-  /** The alarms that this deployment has created. */
-  newAlarms: optional(alarms),
   /** The alarms that began to fire soon after a start in an outage. */
   outageAlarms: optional(alarms),
   /** The alarms that count when the bake time ends. */
@@ -75,12 +79,14 @@ const ROLLOUT = {
   observedMs: optional(time),
   /** For how long no node could do so. The bake time ends that much later. */
   unobservedMs: optional((field) => field.integer(0, Number.MAX_SAFE_INTEGER)),
+  /** The last of those times. */
+  gaps: optional((list) => list.list(0, 100).map((one) => one.kept({ fromMs: time, untilMs: time }))),
   /** How the rollout has ended. It is absent until then. */
   result: optional((field) => field.word<RolloutResult>()),
   endedMs: optional(time),
   /** Why the rollout has failed. */
   reason: optional(line),
-  /** The alarm that has failed it. */
+  /** The alarm that has failed it, or the name of the metrics whose server errors have. */
   alarm: optional(alarmName),
   /** True once the spec has had another version, so that the same revision would get a new rollout. */
   isPast: optional((field) => field.boolean(false)),

@@ -2,7 +2,7 @@
  * Follows a version from its deployment to the end of its bake time, if the spec has a bake time or alarms:
  *
  *     due -> replacing <-> baking -> baked     It has served on all nodes for the bake time, and no alarm has fired.
- *                 \-----------\----> failed    An alarm has fired, or its workloads keep failing on several nodes.
+ *                 \-----------\----> failed    It has too many server errors, an alarm has fired, or its workloads keep failing.
  *                  \-----------\---> dropped   The cluster has scaled to zero. The next start gets a new rollout.
  *
  * The result decides the verdict on the version (verdicts.ts).
@@ -14,7 +14,7 @@
  * (node/release/rollout-watch.ts), and deployments and the command line only read.
  */
 
-import { alarmsOf, isWatched } from '../spec/deployment.ts';
+import { alarmsOf, isWatched, requiresErrorCounts } from '../spec/deployment.ts';
 import { isCurrent, isSameVersion } from '../spec/revision.ts';
 import { runsOnlyTasks, type Spec } from '../spec/spec.ts';
 import { after, type WallMs } from '../time.ts';
@@ -156,8 +156,6 @@ export interface RolloutSummary {
   readonly alarm: string | null;
   readonly reason: string | null;
   readonly ignoredAlarms: readonly string[];
-  /** Those of the ignored alarms that this deployment has created. */
-  readonly newAlarms: readonly string[];
   /** Those of the ignored alarms that began to fire soon after a start in an outage. */
   readonly outageAlarms: readonly string[];
   /** Those of the ignored alarms that are firing. */
@@ -165,7 +163,13 @@ export interface RolloutSummary {
   /** The alarms that must have cleared when the bake time ends. */
   readonly deferredAlarms: readonly string[];
   readonly missingAlarms: readonly string[];
+  /** Why the nodes cannot read something without which the bake time does not end. */
   readonly alarmError: string | null;
+  /** Why they cannot read the counts of server errors. */
+  readonly countsError: string | null;
+  /** Since when the rollout waits for the metrics of its first batch. It stays set if the wait ends without them. */
+  readonly waitingSinceMs: WallMs | null;
+  readonly note: string | null;
 }
 
 /**
@@ -179,22 +183,26 @@ export function describeRollout(spec: Spec, record: ReleaseRecord | null): Rollo
   const rollout: Partial<Rollout> = isReturning ? {} : (record?.rollout ?? {});
   const phase = state.phase === 'replacing' || state.phase === 'baking' ? state.phase : rollout.result;
   if (phase === undefined && !isReturning) return null;
-  const { ignoredAlarms = [], deferredAlarms = [], firingAlarms = [] } = rollout;
+  // Agents of the previous release also list the alarms on server errors.
+  const own = (names: readonly string[] = []): string[] => names.filter((name) => alarmsOf(spec).includes(name));
+  const { deferredAlarms = [], firstBatch, countsError = null } = rollout;
   return {
     phase: phase ?? 'replacing',
     isPast: !isReturning && currentRollout(spec, record) === null,
-    isFirst: rollout.isFirst === true && rollout.isHeld !== true,
+    isFirst: rollout.isFirst === true,
     bakeTimeMs: spec.deployment?.bakeTimeMs ?? 0,
     bakeEndsMs: state.phase === 'baking' ? state.endsMs : null,
     endedMs: rollout.endedMs ?? null,
     alarm: rollout.alarm ?? null,
     reason: rollout.reason ?? null,
-    ignoredAlarms: ignoredAlarms.filter((name) => !deferredAlarms.includes(name)),
-    newAlarms: rollout.newAlarms ?? [],
-    outageAlarms: rollout.outageAlarms ?? [],
-    firingAlarms: firingAlarms.filter((name) => alarmsOf(spec).includes(name)),
-    deferredAlarms,
-    missingAlarms: rollout.missingAlarms ?? [],
-    alarmError: rollout.alarmError ?? null,
+    ignoredAlarms: own(rollout.ignoredAlarms).filter((name) => !deferredAlarms.includes(name)),
+    outageAlarms: own(rollout.outageAlarms),
+    firingAlarms: own(rollout.firingAlarms),
+    deferredAlarms: own(deferredAlarms),
+    missingAlarms: own(rollout.missingAlarms),
+    alarmError: rollout.alarmError ?? (requiresErrorCounts(spec) ? countsError : null),
+    countsError,
+    waitingSinceMs: phase === 'replacing' && firstBatch?.passedMs === undefined ? (firstBatch?.sinceMs ?? null) : null,
+    note: rollout.note ?? null,
   };
 }

@@ -16,8 +16,15 @@ export const DEPLOYMENT = {
   isBakeTimeDefault: optional((field) => field.boolean(false)),
   /** The names of the CloudWatch alarms that the app has asked for. They fail a rollout. Absent: none. */
   alarms: optional(alarmNames),
-  /** The construct's alarms on server errors. Those that `alarms` lacks are defaults, which need not be readable. */
+  /**
+   * The construct's alarms on server errors. Only their metrics count, and not their states: see release/server-errors.ts.
+   * Those that `alarms` lacks are defaults, which need not be readable.
+   */
   errorAlarms: optional(alarmNames),
+  /** The workloads behind a load balancer that is not the cluster's own. The nodes look up the metrics of their target groups. */
+  sharedBalancers: optional((field) => field.list(0, 100).map((one) => one.text(/^.+$/, 'the name of a workload'))),
+  /** True if server errors are counted, but fail nothing. */
+  ignoresErrors: optional((field) => field.boolean(false)),
   /** The share of the nodes that may be replaced at once. Absent: one node. */
   maxSurgePercent: optional((field) => field.integer(1, 100)),
   /** True if a healthy node makes room for its replacement when the quota is full: see node/release/room.ts. */
@@ -30,10 +37,19 @@ interface Deployed {
   readonly deployment?: DeploymentSpec | undefined;
 }
 
-/** Returns the names of all alarms that can fail a rollout. */
-export const alarmsOf = ({ deployment }: Deployed): readonly string[] => [
-  ...new Set([...(deployment?.alarms ?? []), ...(deployment?.errorAlarms ?? [])]),
-];
+/** Returns the names of the alarms whose states can fail a rollout. */
+export const alarmsOf = ({ deployment }: Deployed): readonly string[] =>
+  (deployment?.alarms ?? []).filter((name) => !deployment?.errorAlarms?.includes(name));
+
+export const countsErrors = ({ deployment }: Deployed): boolean =>
+  deployment?.errorAlarms !== undefined || deployment?.sharedBalancers !== undefined;
+
+/** True if too many server errors fail a version. */
+export const rejectsErrors = (spec: Deployed): boolean => countsErrors(spec) && !spec.deployment?.ignoresErrors;
+
+/** True if the app has asked for the alarm on server errors, so that a bake time only ends once their counts can be read. */
+export const requiresErrorCounts = (spec: Deployed): boolean =>
+  rejectsErrors(spec) && alarmsOf(spec).length < (spec.deployment?.alarms?.length ?? 0);
 
 /** True if a bake time only advances while the alarms can be read. */
 export const requiresAlarms = ({ deployment }: Deployed): boolean => (deployment?.alarms?.length ?? 0) > 0;

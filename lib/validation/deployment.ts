@@ -1,6 +1,6 @@
 /** Checks the property `deployment`, and the alarms that were added to it. */
 import { type aws_cloudwatch as cloudwatch, Duration, Stack, Token, TokenComparison } from 'aws-cdk-lib';
-import { ADVISED_BAKE_TIME, MAX_ALARMS } from '../deployment.ts';
+import { ADVISED_BAKE_TIME, hasHttpMetrics, MAX_ALARMS } from '../deployment.ts';
 import { maxBakeTime } from '../fallback/proof.ts';
 import type { OwnCluster } from '../own-cluster.ts';
 import type { Facts } from './facts.ts';
@@ -13,7 +13,7 @@ const MIN_TRIAL_TIME = Duration.seconds(10);
 /** Two trials and their boots must fit into a deployment. */
 const MAX_TRIAL_TIME = Duration.hours(1);
 
-export function* deploymentProblems(cluster: OwnCluster, { props, deployment }: Facts): Generator<Finding> {
+export function* deploymentProblems(cluster: OwnCluster, { props, deployment, registered }: Facts): Generator<Finding> {
   const { options, alarms, bakeTime } = deployment;
   const { maxSurgePercent: percent } = options;
   if (
@@ -28,8 +28,15 @@ export function* deploymentProblems(cluster: OwnCluster, { props, deployment }: 
   if (deployment.isWatchedOnRequest && props.waitForHealthyNode === false) {
     yield 'waitForHealthyNode is false, but only a deployment that waits can fail in its bake time or by an alarm. Remove waitForHealthyNode, or remove the bakeTime and the alarms of deployment.';
   }
-  if (options.serverErrorAlarm === true && !deployment.hasServerErrorAlarm) {
-    yield 'deployment.serverErrorAlarm needs the metrics of an Application Load Balancer, and no workload has a target group of one that this app creates. Remove it, and add an alarm of your own to deployment.alarms.';
+  if (options.serverErrorAlarm === true && !deployment.hasErrorMetrics) {
+    yield 'deployment.serverErrorAlarm needs the metrics of an Application Load Balancer, and no workload has a target group of one. Remove it, and add an alarm of your own to deployment.alarms.';
+  }
+  for (const { targets, workload } of deployment.wantsServerErrorAlarm && alarms.length === 0 ? registered : []) {
+    if (hasHttpMetrics(targets)) continue;
+    yield [
+      'synkti:noErrorMetrics',
+      `The load balancer of the workload ${workload.name} does not count HTTP errors, so a release that fails its requests is not rolled back. Publish a metric of these errors, and add an alarm on it to deployment.alarms.`,
+    ];
   }
   if (alarms.length > MAX_ALARMS) {
     yield `deployment has ${alarms.length} alarms, and the limit is ${MAX_ALARMS}. Combine them in a composite alarm.`;

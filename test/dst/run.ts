@@ -5,6 +5,7 @@ import { parseArgs } from 'node:util';
 import type { World } from './world/world.ts';
 import '../strict.ts';
 import { Coverage } from './coverage.ts';
+import type { Outcome } from './story/generate-verdicts.ts';
 import type { Story } from './story/play.ts';
 
 const USAGE = `Usage: npm run dst -- [options] [story files]
@@ -13,6 +14,7 @@ const USAGE = `Usage: npm run dst -- [options] [story files]
   --from <number>   first seed (default: 1)
   --weekends        play stories whose faults last for 48 hours (default: 14 seeds), and print their bills
   --zone-shares     play each seed that has a service with maxZoneSpotPercent, and nothing else
+  --verdicts        play a release with or without server errors for each seed, and count the wrong verdicts
   --only <text>     play only the stories whose title contains this text
   --show            print each story and its timeline, also if it passes
   --trace           the same, with the logs of nodes and functions
@@ -34,6 +36,7 @@ function parseFlags(args: readonly string[]) {
         only: { type: 'string', default: '' },
         weekends: { type: 'boolean', default: false },
         'zone-shares': { type: 'boolean', default: false },
+        verdicts: { type: 'boolean', default: false },
         show: { type: 'boolean', default: false },
         trace: { type: 'boolean', default: false },
         brief: { type: 'boolean', default: false },
@@ -73,6 +76,7 @@ const { missingCombinations } = await import('./story/combinations.ts');
 const { weekendStory } = await import('./story/generate-weekends.ts');
 const { generate } = await import('./story/generate.ts');
 const { zoneShareStories } = await import('./story/generate-zone-share.ts');
+const { playRelease, tallyText } = await import('./story/generate-verdicts.ts');
 const { shrink } = await import('./story/shrink.ts');
 if (values.combinations) {
   say(missingCombinations(from, from + count - 1).join('\n') || 'The seeds have all pairs.');
@@ -129,6 +133,17 @@ async function runSeed(seed: number): Promise<void> {
   await coverage?.count();
 }
 
+const outcomes: Outcome[] = [];
+
+async function runRelease(seed: number): Promise<void> {
+  const { story, outcome, world, failure } = await playRelease(seed, { trace: values.trace });
+  outcomes.push(outcome);
+  if (outcome.startsWith('WRONG') && failure === undefined) say(`${story.title}: ${outcome}\n${storyText(story)}\n`);
+  if (failure !== undefined) return report(failure);
+  show(story, world);
+  totals[outcome.startsWith('WRONG') ? 'failed' : 'passed']++;
+}
+
 /** Equal lines can occur in several stories of a file. */
 function rewriteIn(file: string, { title }: Story, line: string, corrected: string): void {
   const text = readFileSync(file, 'utf8');
@@ -139,6 +154,7 @@ function rewriteIn(file: string, { title }: Story, line: string, corrected: stri
 const cpuBefore = process.cpuUsage();
 for (let seed = from; seed < from + count; seed++) {
   if (values['zone-shares']) for (const story of zoneShareStories(seed, generate(seed), 1)) await run(story, {});
+  else if (values.verdicts) await runRelease(seed);
   else if (files.length === 0) await (values.weekends ? run(weekendStory(seed), {}) : runSeed(seed));
   for (const file of files) {
     for (const story of storiesIn(readFileSync(file, 'utf8')).filter(({ title }) => title.includes(values.only))) {
@@ -151,6 +167,7 @@ for (let seed = from; seed < from + count; seed++) {
 }
 const { user, system } = process.cpuUsage(cpuBefore);
 for (const line of coverage?.report() ?? []) say(line);
+if (values.verdicts) say(tallyText(outcomes));
 for (const [kind, times] of kinds) say(`${String(times).padStart(6)}  ${kind}`);
 say(
   `${totals.passed} passed, ${totals.failed} failed; ${totals.steps} events in ${Math.round(totals.minutes)} virtual ` +

@@ -1,6 +1,7 @@
 /**
  * Decides which outdated nodes replace themselves at the same time. Until the version has proved itself, that is one
  * node. Afterwards it is as many as the surge allows (release/surge.ts), and each slot that finishes lets the next start.
+ * The slots of the first batch keep their places until its server errors are judged (release/first-batch.ts).
  *
  * Nobody hands out the places. A node counts the slots that are ahead of it: all lower slots that are outdated, whether
  * or not they have started, and all others that are being replaced. Of two nodes that start in the same moment, the
@@ -12,6 +13,7 @@
  */
 import { liveMembers } from '../../gossip/gossip.ts';
 import type { Meta } from '../../gossip/member.ts';
+import { isLimitedToFirstBatch } from '../../release/first-batch.ts';
 import { formerVersion, releaseState } from '../../release/record.ts';
 import { isRollback } from '../../release/rollout.ts';
 import { surgeWithinLimits, withinLimits } from '../../release/surge.ts';
@@ -20,6 +22,7 @@ import { isSpotQuota } from '../../slots/refusal.ts';
 import { isCurrent, isDisplaced, isSameVersion, wantedRevision } from '../../spec/revision.ts';
 import { slotsOf } from '../../spec/spec.ts';
 import type { ReadonlyState, Writable } from '../access.ts';
+import { awsTimeMs } from '../aws-time.ts';
 import { findReplacement } from '../peers/membership.ts';
 import type { Step } from '../step.ts';
 import { goesFirst } from './rejected.ts';
@@ -54,6 +57,8 @@ export function mustWaitForPeers(state: ReadonlyState, isHealthy: boolean, step:
   // A higher slot can have started while this one was down. A second node would double the share of a bad version.
   const countsHigherSlots = allowedSurge(state) > 1 || isHealthy;
   const ahead = new Set<number>(countsHigherSlots ? slotsBeingReplaced(state) : []);
+  const countsUpdated =
+    isHealthy && !isRejected && isLimitedToFirstBatch(state.spec, state.release.record, awsTimeMs(state, step));
   for (const { id, meta } of liveMembers(state.gossip)) {
     const other = meta.slotLaunch.slot;
     if (id === state.identity.id || !slots.has(other)) continue;
@@ -62,6 +67,7 @@ export function mustWaitForPeers(state: ReadonlyState, isHealthy: boolean, step:
       if (meta.leaving !== null || (isHealthy && meta.slotLaunch.generation < generation)) return true;
       continue;
     }
+    if (countsUpdated && isCurrent(meta.revision, state.spec)) ahead.add(other);
     const isBefore = isHealthy && goesFirst(state, meta) !== isRejected ? !isRejected : other < slot;
     const hasTurn = isBefore && (isHealthy || meta.workload !== 'healthy');
     if (meta.leaving !== null || (hasTurn && mayBeOutdated(state, meta))) ahead.add(other);

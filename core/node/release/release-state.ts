@@ -1,3 +1,4 @@
+import type { ErrorSeries } from '../../cloud/calls.ts';
 import type { ReleaseRecord } from '../../release/record.ts';
 import type { MonoMs, WallMs } from '../../time.ts';
 import { LONG_AGO } from '../step.ts';
@@ -49,11 +50,32 @@ export class ReleaseProgress {
   expectsPeers = true;
   /** What this node has seen of the rollout, or null if the cluster has neither a bake time nor alarms. */
   watch: RolloutWatch | null = null;
+  /** The last counts of server errors that this node has read, or null if it has needed none: see error-counts.ts. */
+  errors: ErrorReading | null = null;
+  /** Why the calls for them fail, and since when, or null if the last one has succeeded. */
+  errorsFailure: { readonly text: string; readonly sinceMs: MonoMs } | null = null;
+  /** When the next such call may be sent. */
+  errorsDueMs = LONG_AGO;
+  /** The time of the last reading by which this node has judged a rollout, or null if there is none. */
+  errorsJudgedMs: WallMs | null = null;
+  /** Why this node's new AMI has failed by its server errors, or null if it has not. */
+  imageFailure: string | null = null;
 
   constructor(record: ReleaseRecord | null, specVersion: number) {
     this.readAtSpecVersion = specVersion;
     this.record = record;
   }
+}
+
+export interface ErrorReading {
+  readonly series: readonly ErrorSeries[];
+  /** The time that the series cover. */
+  readonly fromMs: WallMs;
+  readonly untilMs: WallMs;
+  /** When the call was sent. */
+  readonly atMs: WallMs;
+  /** When a target group last had targets outside the cluster, or null if this node has seen none. */
+  readonly sharedUntilMs: WallMs | null;
 }
 
 interface LogTail {

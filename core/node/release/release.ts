@@ -52,10 +52,11 @@ import { isPoller, othersInSlot } from '../peers/membership.ts';
 import { areReplicasCurrent } from '../replicas/replica-layout.ts';
 import { isSizeOutdated } from '../scaling/size-record.ts';
 import type { Step } from '../step.ts';
+import { awaitsImageVerdict } from './error-verdicts.ts';
 import { startsFallback, withReportedStarts } from './failed-starts.ts';
 import { pinsOfProof, withReportedPins } from './own-pins.ts';
 import { isRollbackDue } from './rollback.ts';
-import { recordTimeMs, rolloutToWrite, startEvent, watchRollout, withKnownAlarms } from './rollout-watch.ts';
+import { recordTimeMs, rolloutToWrite, startEvent, watchRollout } from './rollout-watch.ts';
 import { withVacatedSlot } from './room.ts';
 import { specReadSpreadMs } from './spec-watch.ts';
 import { findOwnProblem, trialToReport } from './trial.ts';
@@ -98,7 +99,8 @@ function trackHealthChecks(state: Writable<'release' | 'targets' | 'calls'>, isP
     return false;
   }
   release.passingSinceMs ??= step.nowMs;
-  return !step.scheduleIfFuture(after(release.passingSinceMs, trialTimeMs(state))) && !hasRecentExits(state);
+  if (step.scheduleIfFuture(after(release.passingSinceMs, trialTimeMs(state))) || hasRecentExits(state)) return false;
+  return !awaitsImageVerdict(state, release.passingSinceMs, step);
 }
 
 /**
@@ -137,7 +139,7 @@ const hasOutdatedPeers = ({ revision, spec, gossip }: ReadonlyState): boolean =>
   isCurrent(revision, spec) && liveMembers(gossip).some(({ meta }) => !isCurrent(meta.revision, spec));
 
 /** The record that this node should write now, or null if it has nothing to add. */
-function recordToWrite(state: Writable<'release'>, hasProof: boolean, step: Step): ReleaseRecord | null {
+function recordToWrite(state: Writable<'release' | 'calls'>, hasProof: boolean, step: Step): ReleaseRecord | null {
   const { record, stored } = state.release;
   const known = record ?? EMPTY_RECORD;
   const judged = withNewVerdicts(state.spec, known, recordTimeMs(state, step));
@@ -153,7 +155,6 @@ function recordToWrite(state: Writable<'release'>, hasProof: boolean, step: Step
     withVacatedSlot(state, known, step) ??
     rolloutToWrite(state, known, step) ??
     withReportedPins(state, known) ??
-    withSettledAlarms(state, known) ??
     (stored?.isLost === true ? record : null)
   );
 }
@@ -191,12 +192,6 @@ function withProof(state: ReadonlyState, known: ReleaseRecord, step: Step): Rele
 function withBrokenSubnets(state: ReadonlyState, known: ReleaseRecord, hasProof: boolean): ReleaseRecord | null {
   const brokenSubnets = changedBrokenSubnets(state, hasProof);
   return brokenSubnets && { ...known, brokenSubnets };
-}
-
-/** Only the nodes that learn first of the end of a deployment write this, because the others would only conflict. */
-function withSettledAlarms(state: ReadonlyState, known: ReleaseRecord): ReleaseRecord | null {
-  const next = withKnownAlarms(state, known);
-  return next && (state.release.watch?.isWatcher || known.proven?.instanceId === state.identity.id) ? next : null;
 }
 
 function withAwakeVersion(state: ReadonlyState, known: ReleaseRecord): ReleaseRecord | null {

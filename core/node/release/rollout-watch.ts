@@ -1,19 +1,14 @@
 /**
  * This node's part in the rollout of a version with a bake time or alarms (release/rollout.ts). Two nodes, the watchers,
- * read the alarms and keep the bake time. Each node with the version reports its own failures (late-failures.ts).
- * release.ts writes what this file decides, on condition that the record has not changed.
+ * read the alarms, judge the server errors (error-verdicts.ts), and keep the bake time. Each node with the version reports its
+ * own failures (late-failures.ts). release.ts writes what this file decides, on condition that the record has not changed.
  */
 
 import type { AlarmView, Outcome } from '../../cloud/calls.ts';
 import { liveMembers } from '../../gossip/gossip.ts';
 import type { Member } from '../../gossip/member.ts';
-import {
-  alarmReason,
-  classifyAlarms,
-  failingAlarms,
-  hasSameAlarmLists,
-  type JudgedRollout,
-} from '../../release/alarms.ts';
+import { alarmReason, classifyAlarms, failingAlarms, hasSameAlarmLists } from '../../release/alarms.ts';
+import { isLimitedToFirstBatch } from '../../release/first-batch.ts';
 import { isProofOf, type ReleaseRecord } from '../../release/record.ts';
 import {
   activeRollout,
@@ -29,7 +24,7 @@ import { MAX_LINE_LENGTH, type Rollout } from '../../release/rollout-format.ts';
 import { hasWorked } from '../../release/versions.ts';
 import { rendezvousRank } from '../../rng.ts';
 import { findNodes, isLiveNode } from '../../slots/nodes.ts';
-import { alarmsOf, isWatched, requiresAlarms } from '../../spec/deployment.ts';
+import { alarmsOf, countsErrors, isWatched } from '../../spec/deployment.ts';
 import { isCurrent, isSameVersion, wantedRevision } from '../../spec/revision.ts';
 import { type Spec, slotsOf } from '../../spec/spec.ts';
 import { after, type WallMs, wallMs } from '../../time.ts';
@@ -40,6 +35,14 @@ import { isCanary } from '../health/canary-state.ts';
 import { workloadHealth } from '../health/workload-health.ts';
 import { runsEverywhere } from '../replicas/reported-replicas.ts';
 import type { Step } from '../step.ts';
+import {
+  concludeBake,
+  failureText,
+  findFirstBatch,
+  lastingCountsError,
+  type NamedVerdict,
+  watchErrors,
+} from './error-verdicts.ts';
 import { failureEvent, isSharedWithFormerVersion, judgeFailures, trackFailures } from './late-failures.ts';
 import { RolloutWatch } from './rollout-state.ts';
 import { type Finding, fetchLogTail } from './trial.ts';
@@ -71,15 +74,16 @@ export function watchRollout(state: Writable<'release' | 'calls' | 'update'>, st
   // A rollback that halts is tried again instead: see rollback.ts.
   if (isProven && state.update?.isHalted && !isRestored(spec, release.record)) handleHalt(state, watch, step);
   if (rollout !== null && !isRollingBack) watch.failed ??= findFailure(state, watch, rollout, step);
+  const verdict = isProven && !isRollingBack && watch.isWatcher ? watchErrors(state, rollout, step) : null;
+  if (verdict === 'passed') watch.hasBatchPassed = true;
+  else if (verdict !== null) watch.failed ??= errorsEvent(state, verdict, step);
   if (state.phase === 'checking' || step.scheduleIfFuture(watch.dueMs)) return;
   watch.dueMs = step.wakeIn(rollout === null ? state.timings.specPollMs : state.timings.recheckMs);
   watch.isWatcher = isWatcher(state);
   if (!watch.isWatcher) return;
   const names = alarmsToRead(state);
   if (names.length > 0) readAlarms(state, watch, names, step);
-  // An alarm that the app has not asked for must not hold up its deployment.
-  const isExcused = !requiresAlarms(spec) && isErrorLasting(state, watch, step);
-  if (names.length === 0 || isExcused) noteObservation(state, watch, awsTimeMs(state, step));
+  else noteObservation(state, watch, awsTimeMs(state, step));
   watch.listedIds = null;
   if (isProven && !hasOutdatedMember(state) && hasSlotWithoutMember(state)) listNodes(state, watch, step);
 }
@@ -115,35 +119,21 @@ function isWatcher({ gossip, spec, identity }: ReadonlyState): boolean {
 /** After the rollout, the watchers follow the ignored alarms until they clear, because `synkti status` names them. */
 function alarmsToRead({ spec, release }: ReadonlyState): readonly string[] {
   const now = rolloutState(spec, release.record);
-  if (now.phase === 'none' || now.phase === 'due' || (now.rollout.isFirst && !now.rollout.isHeld)) return [];
-  const names = now.rollout.isFirst ? (spec.deployment?.errorAlarms ?? []) : alarmsOf(spec);
+  if (now.phase === 'none' || now.phase === 'due' || now.rollout.isFirst) return [];
+  const names = spec.deployment?.alarms ?? [];
   return now.phase === 'ended' ? names.filter((name) => now.rollout.firingAlarms?.includes(name)) : names;
 }
 
 const isErrorLasting = ({ timings }: ReadonlyState, { alarmError }: RolloutWatch, step: Step): boolean =>
   alarmError !== null && step.nowMs - alarmError.sinceMs >= timings.brokenMs;
 
-const judged = ({ spec, release, timings }: ReadonlyState, rollout: Rollout): JudgedRollout => ({
-  ...rollout,
-  errorAlarms: spec.deployment?.errorAlarms ?? [],
-  knownAlarms: release.record?.knownAlarms ?? [],
-  alarmDelayMs: timings.alarmDelayMs,
-});
-
-/** The record with the present alarms on server errors, once they may judge the next deployment. */
-export function withKnownAlarms({ spec }: ReadonlyState, record: ReleaseRecord): ReleaseRecord | null {
-  const knownAlarms = spec.deployment?.errorAlarms ?? [];
-  if (`${knownAlarms}` === `${record.knownAlarms ?? []}` || !isProofOf(spec, record.proven)) return null;
-  const { phase } = rolloutState(spec, record);
-  return (phase === 'none' || phase === 'ended') && !isForNewerSpec(spec, record) ? { ...record, knownAlarms } : null;
-}
-
 function readAlarms(state: Writable<'calls'>, watch: RolloutWatch, names: readonly string[], step: Step): void {
   if (isCallPending(state, 'alarms')) return;
   const atMs = awsTimeMs(state, step);
   const handle = (node: ReadonlyState, outcome: Outcome<'readAlarms'>, later: Step): void => {
     if (outcome.ok) noteObservation(node, watch, atMs);
-    watch.alarms = outcome.ok ? { names, found: outcome.value, atMs } : null;
+    const own = names.filter((name) => alarmsOf(node.spec).includes(name));
+    watch.alarms = outcome.ok ? { names: own, found: outcome.value, atMs } : null;
     const sinceMs = watch.alarmError?.sinceMs ?? later.nowMs;
     watch.alarmError = outcome.ok ? null : { text: `${outcome.error.code}: ${outcome.error.message}`, sinceMs };
   };
@@ -182,7 +172,10 @@ function findEvent(state: Writable<'release'>, watch: RolloutWatch, step: Step):
   if (news) return news;
   if (spec.desired === 0 && isRunning) return { type: 'dropped' };
   if (isRunning && isFirstToServe(state, now.rollout)) return { type: 'served' };
-  if (!watch.isWatcher) return null;
+  const batch = now.phase === 'replacing' ? findFirstBatch(state, now.rollout, step) : null;
+  if (batch !== null || !watch.isWatcher) return batch;
+  const counted = isRunning ? findCountsChange(state, watch, now.rollout, step) : null;
+  if (counted !== null) return counted;
   if (hasRejectedRun(record?.rollout) && areRejectedNodesGone(state, step)) return { type: 'rejected-nodes-gone' };
   switch (now.phase) {
     case 'none':
@@ -199,7 +192,7 @@ function findEvent(state: Writable<'release'>, watch: RolloutWatch, step: Step):
 
 const isFirstToServe = (state: ReadonlyState, { servedMs }: Rollout): boolean =>
   servedMs === undefined &&
-  state.spec.deployment?.errorAlarms !== undefined &&
+  countsErrors(state.spec) &&
   state.phase === 'serving' &&
   isCurrent(state.revision, state.spec) &&
   workloadHealth(state) === 'healthy';
@@ -242,7 +235,7 @@ function failedEvent(
   finding: Finding,
   alarms: readonly AlarmView[],
   step: Step,
-): RolloutEvent | null {
+): (RolloutEvent & { readonly type: 'failed' }) | null {
   const log = finding.workload === null ? [] : fetchLogTail(state, finding.workload, step);
   const reason = finding.reason.slice(0, MAX_LINE_LENGTH);
   const facts = {
@@ -251,6 +244,29 @@ function failedEvent(
     atMs: recordTimeMs(state, step),
   };
   return log && { type: 'failed', trial: { ...facts, ...finding, reason, log }, alarms };
+}
+
+function errorsEvent(state: Writable<'release'>, verdict: NamedVerdict, step: Step): RolloutEvent | null {
+  const event = failedEvent(state, { ...WITHOUT_NODE, reason: failureText(verdict) }, [], step);
+  return event && { ...event, metrics: verdict.name };
+}
+
+/** Finds news about the first batch, or about whether the counts of server errors can be read. */
+function findCountsChange(
+  state: ReadonlyState,
+  watch: RolloutWatch,
+  rollout: Rollout,
+  step: Step,
+): RolloutEvent | null {
+  const { spec, release, timings } = state;
+  const nowMs = awsTimeMs(state, step);
+  if (watch.hasBatchPassed && isLimitedToFirstBatch(spec, release.record, nowMs)) return { type: 'first-batch-passed' };
+  // The watchers can disagree, so each reports only just after one of its calls.
+  const error = lastingCountsError(state, step);
+  if (error !== null && rollout.countsError === undefined && release.errorsDueMs - step.nowMs > timings.recheckMs / 2)
+    return { type: 'counts-read', error: error.slice(0, MAX_LINE_LENGTH) };
+  const isNew = release.errorsFailure === null && nowMs - (release.errors?.atMs ?? 0) < timings.proofPollMs;
+  return isNew && rollout.countsError !== undefined ? { type: 'counts-read', error: null } : null;
 }
 
 function findFailure(
@@ -285,7 +301,7 @@ function findAlarmChange(state: ReadonlyState, watch: RolloutWatch, rollout: Rol
     if (alarmError === null || !isErrorLasting(state, watch, step) || rollout.alarmError !== undefined) return null;
     return { type: 'alarms-unreadable', error: alarmError.text.slice(0, MAX_LINE_LENGTH) };
   }
-  const lists = classifyAlarms(alarms.names, alarms.found, judged(state, rollout));
+  const lists = classifyAlarms(alarms.names, alarms.found, rollout);
   // The watchers read at different times, so only a new response may overrule what the other one has written.
   const isNew = awsTimeMs(state, step) - alarms.atMs < state.timings.proofPollMs;
   const isKnown = hasSameAlarmLists(rollout, lists) && rollout.alarmError === undefined;
@@ -301,8 +317,8 @@ function findFailingAlarm(
   step: Step,
 ): RolloutEvent | null {
   // The spec may have lost an alarm since the last call.
-  const alarms = failingAlarms(watch.alarms?.found ?? [], judged(state, rollout), isBakeOver).filter(({ name }) =>
-    alarmsToRead(state).includes(name),
+  const alarms = failingAlarms(watch.alarms?.found ?? [], rollout, isBakeOver).filter(
+    ({ name }) => alarmsToRead(state).includes(name) && alarmsOf(state.spec).includes(name),
   );
   const [first] = alarms;
   return first ? failedEvent(state, { ...WITHOUT_NODE, reason: alarmReason(first, rollout) }, alarms, step) : null;
@@ -331,7 +347,9 @@ function findProgress(
   // The report of that failure only waits for its log.
   if (explainFailure(state, watch, rollout) !== null) return null;
   watch.failed = findFailingAlarm(state, watch, rollout, true, step);
-  return watch.failed ?? { type: 'baked' };
+  const result = watch.failed === null ? concludeBake(state, rollout, now.endsMs, step) : null;
+  if (result !== null && 'failed' in result) watch.failed = errorsEvent(state, result.failed, step);
+  return watch.failed ?? (result && { type: 'baked', ...result });
 }
 
 /**

@@ -39,7 +39,7 @@ export function trialToReport(state: Writable<'release'>, step: Step): Trial | n
   if (recorded.state !== 'pending') return null;
   const isCandidate = isCurrent(state.revision, spec);
   const finding = isCandidate
-    ? findOwnProblem(state, release.unprovenSinceMs ?? step.nowMs, step)
+    ? (explainImageFailure(state) ?? findOwnProblem(state, release.unprovenSinceMs ?? step.nowMs, step))
     : (explainHaltedUpdate(state) ?? explainRefusal(state, step));
   // As long as the version still has time, the first report is enough.
   if (finding === null || (!finding.hasFailed && recorded.trial !== null)) return null;
@@ -59,6 +59,8 @@ export function trialToReport(state: Writable<'release'>, step: Step): Trial | n
 function awaitsOtherZone(state: ReadonlyState, { workload }: Finding, first: Trial['firstFailure']): boolean {
   const { identity, release, spec } = state;
   if (first !== undefined && first.zone !== identity.zone) return false;
+  // A second node would be compared with the minutes in which this one has caused errors.
+  if (release.imageFailure !== null) return false;
   // The quota has no room for a second node.
   if (vacatedSlot(spec, release.record) !== null) return false;
   // In a first deployment, all nodes run the version.
@@ -74,6 +76,11 @@ function awaitsOtherZone(state: ReadonlyState, { workload }: Finding, first: Tri
   const isFirst = first === undefined || first.instanceId === identity.id;
   return isFirst && release.isOnTrial && hasSeveralZonesToTry(state);
 }
+
+const explainImageFailure = ({ release: { imageFailure: reason }, identity }: ReadonlyState): Finding | null =>
+  reason === null
+    ? null
+    : { hasFailed: true, reason: truncate(reason), workload: null, check: null, instanceId: identity.id };
 
 /** Finds the problem of this node's workloads, once it has had `brokenMs` to go away. */
 export function findOwnProblem(state: ReadonlyState, sinceMs: MonoMs, step: Step): Finding | null {

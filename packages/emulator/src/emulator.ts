@@ -150,7 +150,7 @@ async function startParts(
   const { clock, credentials, report } = run;
   const elb = new Elbv2(run, options.balancer);
   cleanups.push(() => elb.close());
-  const samples = new Samples(clock.wall);
+  const samples = new Samples(clock.wall, run.timeScale);
   const logGroups = new LogGroups();
   const events = new EventServices(run, options.lambdaSdk ?? [], (line, group, logStreamName) => {
     samples.addFromLog(line);

@@ -2,7 +2,7 @@
  * Judges the deployments of a cluster with a bake time or alarms by what has happened in the world:
  *
  * - One that succeeds without a reservation has served on all nodes for the bake time, without an alarm or a late death.
- * - A rollout fails only by an alarm that counts, or by workloads that fail on its nodes and not on the others.
+ * - A rollout fails only by server errors (server-errors.ts), by an alarm that counts, or by workloads that fail on its nodes and not on the others.
  * - A version that is deployed again is judged like a new one.
  * - A failure that a node has seen fails the deployment, and an alarm of a rejected version must have cleared.
  * - Neither a first deployment nor a rollback is judged by an alarm.
@@ -26,6 +26,7 @@ import type { World } from '../world/world.ts';
 import { causeIf } from './causes.ts';
 import type { Concern } from './concern.ts';
 import { DeploymentFacts, runs, versionOf } from './deployments.ts';
+import { ErrorChecks } from './server-errors.ts';
 import { Violation } from './violation.ts';
 
 /** An agent reads the alarms and writes its verdict, and the deployment reads that. */
@@ -33,13 +34,11 @@ const REACTION_MS = MINUTE_MS;
 /** After a start in an outage, the manual ignores the alarms of this time. */
 const OUTAGE_ALARM_MS = 10 * MINUTE_MS;
 
-/** An alarm on server errors that fires this soon after the version's first request only has to clear. */
-const EARLY_ALARM_MS = 3 * MINUTE_MS;
-
 const hasFlaw = ({ workloads }: Spec, ...flaws: readonly string[]): boolean =>
   workloads.some((workload) => flaws.includes(flawIn(workload) ?? ''));
 
 export class RolloutChecks {
+  readonly errors: ErrorChecks;
   /** The versions whose rollouts have failed for a true reason. */
   readonly #failed = new Set<string>();
   /** The deployments that began while no node had served with a version that the agents had accepted. */
@@ -53,6 +52,7 @@ export class RolloutChecks {
 
   constructor(world: World) {
     this.#world = world;
+    this.errors = new ErrorChecks(world);
   }
 
   /** True if the spec's version has failed a rollout for a true reason. */
@@ -127,8 +127,8 @@ export class RolloutChecks {
     if (stack.history[0] === deployment || this.#restoresBakedVersion(deployment)) return false;
     const { sinceMs, isInOutage, kind } = this.#factsOf(deployment);
     if (kind === 'rollback' && this.#world.checks.hasKeptRecords) return false;
+    if (deployment.spec.deployment?.errorAlarms?.includes(alarm)) return this.errors.mayFail(deployment, sinceMs);
     const hasBaked = this.#nowMs - sinceMs >= (deployment.spec.deployment?.bakeTimeMs ?? 0);
-    if (kind === 'new' && !hasBaked && this.#isSpared(deployment, alarm, -REACTION_MS)) return false;
     const counts = (firing: Firing): boolean =>
       firing.fromMs > sinceMs + (isInOutage ? OUTAGE_ALARM_MS : 0) ||
       ((this.#fatal.has(firing) || this.#mayBeOfRejected(firing)) && hasBaked && !isInOutage);
@@ -178,6 +178,15 @@ export class RolloutChecks {
     if (reason.includes('removed slots') && this.#world.live.every(({ slot }) => this.#world.slots.has(slot)))
       throw new Violation('No silence', 'a deployment blames removed slots, although none has a node');
     if (status === 'FAILED' || !checks.hasKeptRecords) return;
+    const { live } = this.#world;
+    const isReturn =
+      ['rollback', 'accepted'].includes(this.#factsOf(deployment).kind) && !checks.verdicts.isPatch(spec);
+    const hasOnlyOthers = live.length > 0 && live.every((node) => node.machine?.isServing && !runs(node, spec));
+    const hasRun = [...nodes.values()].some(
+      (node) => runs(node, spec) && (node.lastServedMs ?? 0) > deployment.startedMs,
+    );
+    if (isReturn && hasOnlyOthers && !hasRun && this.#world.slots.size > 0)
+      throw new Violation('No silence', 'a rollback succeeds although no node has run its version');
     if (this.#failedDeployments.has(deployment) && checks.disturbances.lastBlindMs < this.#nowMs - REACTION_MS)
       throw new Violation('No harm', 'a deployment succeeds although its rollout has failed');
     const { proven } = checks.versions;
@@ -205,6 +214,7 @@ export class RolloutChecks {
     };
     // A node can serve for a moment after its peers have seen it leave, and their clocks differ.
     if (servedMs < bakeTimeMs - REACTION_MS / 2) fail(`after ${timeText(servedMs)} on all nodes`);
+    if (!isFirst && this.#isNew(deployment)) this.errors.onBaked(deployment, this.#nowMs - servedMs);
     const missed = this.#countingAlarms(deployment).find(({ fromMs }) => fromMs < this.#nowMs - REACTION_MS);
     if (missed?.untilMs === null) fail(`although an alarm fires (${missed.name})`);
     // A response can get lost, and so can the node that has got it.
@@ -216,6 +226,7 @@ export class RolloutChecks {
     const lasting = alarms.firings.find(
       (one) =>
         one.untilMs === null &&
+        alarmsOf(spec).includes(one.name) &&
         (this.#fatal.get(one) === 'named' || (one.fromMs < deployment.startedMs && this.#isOfRejected(one))),
     );
     if (
@@ -346,28 +357,7 @@ export class RolloutChecks {
         (one) => one.name === name && one.fromMs <= quietMs && (one.untilMs ?? startMs) >= deployment.startedMs,
       );
     return alarms.firings.filter(
-      ({ name, fromMs }) =>
-        fromMs > startMs &&
-        wasQuiet(name) &&
-        alarmsOf(spec).includes(name) &&
-        !this.#isSpared(deployment, name, REACTION_MS),
+      ({ name, fromMs }) => fromMs > startMs && wasQuiet(name) && alarmsOf(spec).includes(name),
     );
-  }
-
-  /**
-   * True if an alarm on server errors is new, or has fired in the version's first three minutes.
-   * @param toleranceMs how much longer than that the agents may take these minutes to be
-   */
-  #isSpared(deployment: Deployment, name: string, toleranceMs: number): boolean {
-    const { stack, nodes, alarms, checks } = this.#world;
-    const hasAlarm = (one?: Deployment): boolean => one?.spec.deployment?.errorAlarms?.includes(name) ?? false;
-    if (!hasAlarm(deployment)) return false;
-    if (!hasAlarm(stack.history[stack.history.indexOf(deployment) - 1])) return true;
-    // An outage delays the note that the version serves.
-    if (toleranceMs > 0 && checks.disturbances.lastBlindMs > deployment.startedMs) return true;
-    const own = [...nodes.values()].filter((node) => runs(node, deployment.spec));
-    const servedMs = Math.max(deployment.startedMs, Math.min(...own.map((node) => node.firstServedMs ?? this.#nowMs)));
-    const first = alarms.firings.find((one) => one.name === name && one.fromMs > deployment.startedMs);
-    return first !== undefined && first.fromMs < servedMs + EARLY_ALARM_MS + toleranceMs;
   }
 }

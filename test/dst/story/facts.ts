@@ -37,6 +37,8 @@ export const FACTS: Readonly<Record<string, Fact>> = {
     const response = stack.history.findLast(({ isRollback }) => !isRollback)?.response;
     return response ? `${response.status}: ${response.reason.replaceAll('\n', ' ')}` : 'waiting';
   },
+  /** The requests to `web` that have failed since `since=`, or that found no node. */
+  'failed-requests': ({ traffic }, words) => traffic.failedSince(words.time('since') ?? 0),
   /** The instances that are pending or running. */
   nodes: (world, words) => matching(world.live, words).length,
   /** The most of them so far. */

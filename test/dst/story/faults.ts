@@ -204,11 +204,29 @@ export const DEFECTS: Commands = {
     for (const node of targets(call)) Object.assign(node, { downloadMs: forMs, hasDownloaded: true });
     blind(call);
   },
-  /** The alarm `name=` fires. */
+  /** The versions that run now fail `percent=` of their requests, but pass their health checks. With `everywhere`, all versions do. */
+  incident(call) {
+    const { world, words } = call;
+    endLater(call, world.traffic.startIncident((words.number('percent') ?? 100) / 100, words.has('everywhere')));
+  },
+  /** The target group of `web` also has targets outside the cluster, which get half of the requests and fail `percent=` of them. */
+  'other-targets'(call) {
+    const { traffic } = call.world;
+    traffic.otherTargetsShare = (call.words.number('percent') ?? 0) / 100;
+    endLater(call, () => {
+      traffic.otherTargetsShare = null;
+    });
+  },
+  /** The alarm `name=` fires. The construct's alarm has no other cause than an incident. */
   alarm(call) {
     const [{ alarms }, name] = [call.world, call.words.text('name') ?? ''];
+    const isOnErrors = call.world.spec.deployment?.errorAlarms?.includes(name);
+    const endIncident = isOnErrors ? call.world.traffic.startIncident(1, false) : null;
     alarms.change(name, 1);
-    endLater(call, () => alarms.change(name, -1));
+    endLater(call, () => {
+      alarms.change(name, -1);
+      endIncident?.();
+    });
   },
   'database-down'(call) {
     call.world.isDatabaseDown = true;

@@ -30,8 +30,8 @@ function setPause(world: World, paused: boolean, pausedUntilMs: WallMs | null = 
 export const OPERATOR: Commands = {
   /**
    * `web=good`, or a defect or a flaw of services.ts, gives a workload a new version. `template=` and `image=` change the launch
-   * template or only its machine image, with a defect that can also be `boot` or `missing`. `types=`, `zones=`, `base=`, `nodes=`, and `replicas=` change those.
-   * `in-place` sets `synkti:replaceInPlace`, and `add-defaults` gives a cluster the defaults, as an upgrade does.
+   * template or only its machine image, with a defect that can also be `boot`, `missing`, or `fails`. `types=`, `zones=`, `base=`, `nodes=`, and `replicas=` change those.
+   * `in-place` and `ignore-errors` set `synkti:replaceInPlace` and `synkti:ignoreServerErrors`, and `add-defaults` gives a cluster the defaults, as an upgrade does.
    */
   deploy({ world, words }) {
     const { spec } = world;
@@ -50,16 +50,19 @@ export const OPERATOR: Commands = {
     const zones = zonesIn(words) ?? distinct(pools.map(({ zone }) => zone));
     const part = ['template', 'image'].find((name) => words.has(name));
     const templateDigest = part === undefined ? before : before.replace(part === 'image' ? /\d+$/ : /\d+/, version);
-    const defect = part === undefined ? 'good' : words.choice(part, 'good', 'exits', 'stalls', 'boot', 'missing');
+    const defect =
+      part === undefined ? 'good' : words.choice(part, 'good', 'exits', 'stalls', 'boot', 'missing', 'fails');
     if (defect === 'missing') world.cloud.missingImages.add(templateDigest);
-    if (defect !== 'good') world.breakages.add({ templateDigest, defect: defect === 'missing' ? 'boot' : defect });
+    if (defect === 'fails') world.traffic.failingImages.add(templateDigest);
+    else if (defect !== 'good') world.breakages.add({ templateDigest, defect: defect === 'missing' ? 'boot' : defect });
     const onDemandBase = words.number('base');
     const base = onDemandBase !== undefined && { onDemandBase };
     const maxZoneSpotPercent = words.number('zone-share');
     const share = maxZoneSpotPercent !== undefined && { maxZoneSpotPercent };
-    const { replacesInPlace: _, ...kept } = spec.deployment ?? {};
+    const { replacesInPlace: _, ignoresErrors: __, ...kept } = spec.deployment ?? {};
     const change = {
       ...(words.has('in-place') && { replacesInPlace: true }),
+      ...(words.has('ignore-errors') && { ignoresErrors: true }),
       ...(words.has('add-defaults') && deploymentIn(new Words([]), true)),
     };
     const deployment = { ...kept, ...change };

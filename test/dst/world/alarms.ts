@@ -1,12 +1,12 @@
 /**
  * The CloudWatch alarms of a cluster's deployments. Once a minute, the alarm `errors` follows the nodes that answer with
- * errors. The others fire when a story says so.
+ * errors. The others fire when a story says so. If `errors` is the construct's alarm, only the nodes of the previous release
+ * read its state, and the others read traffic.ts.
  */
 import type { AlarmView } from '@synkti/core/cloud/calls';
-import { alarmsOf } from '@synkti/core/spec/deployment';
+import { sumOf } from '@synkti/core/sum';
 import { wallMs } from '@synkti/core/time';
 import { MINUTE_MS } from '@synkti/core/units';
-import { flawIn } from './services.ts';
 import type { World } from './world.ts';
 
 /** A time in which an alarm was firing. */
@@ -28,7 +28,8 @@ export class Alarms {
 
   constructor(world: World) {
     this.#world = world;
-    if (alarmsOf(world.setup).includes('errors')) world.queue.every(MINUTE_MS, () => this.#evaluateErrors());
+    const { alarms, errorAlarms } = world.setup.deployment;
+    if ([alarms, errorAlarms].flat().includes('errors')) world.queue.every(MINUTE_MS, () => this.#evaluateErrors());
   }
 
   /** Adds or removes a reason to fire. */
@@ -41,11 +42,6 @@ export class Alarms {
     if (open === undefined) this.firings.push({ name, fromMs: nowMs, untilMs: null, reads: 0 });
     else open.untilMs = nowMs;
     this.#world.note(`(the alarm ${name} ${causes > 0 ? 'fires' : 'clears'})`);
-  }
-
-  /** The requests of each minute in this time, as if the present load had lasted. A request takes a second. */
-  countRequests(fromMs: number, untilMs: number): number[] {
-    return Array.from({ length: Math.floor((untilMs - fromMs) / MINUTE_MS) }, () => 60 * this.#world.load);
   }
 
   /** CloudWatch does not know the alarm `missing`. */
@@ -64,13 +60,13 @@ export class Alarms {
     return this.firings.find((firing) => firing.name === name && firing.untilMs === null);
   }
 
-  /** Like the construct's alarm, it fires at more than 5% in two of three minutes. A flawed node fails 30% of its requests. */
+  /** Like the construct's alarm, it fires at more than 5% in two of three minutes. */
   #evaluateErrors(): void {
     const serving = this.#world.machines.filter(({ isServing }) => isServing);
-    const flawed = serving.filter(({ workloads }) => workloads.some((workload) => flawIn(workload) === 'errors'));
+    const errors = sumOf(serving, (machine) => this.#world.traffic.failingShareOf(machine));
     const fires = (): boolean => this.#minutes.filter(Boolean).length >= 2;
     const wasFiring = fires();
-    this.#minutes = [...this.#minutes.slice(-2), 0.3 * flawed.length > 0.05 * serving.length];
+    this.#minutes = [...this.#minutes.slice(-2), errors > 0.05 * serving.length];
     if (fires() !== wasFiring) this.change('errors', wasFiring ? -1 : 1);
   }
 }

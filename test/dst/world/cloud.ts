@@ -41,7 +41,7 @@ export type Service = 's3' | 'ssm' | 'ec2' | 'elb' | 'cloudwatch';
 const SERVICES: readonly (readonly [Service, RegExp])[] = [
   ['ssm', /Spec|Drain/],
   ['elb', /Target/],
-  ['cloudwatch', /Alarms/],
+  ['cloudwatch', /Alarms|Errors/],
   ['ec2', /^(launch|terminate|findNodes|describeNode|tagNode|findImpaired|findSpotPrices)$|Orphan/],
   ['s3', /SlotRecord|Release|Turn|Lock|Size|Object|Marker|Report|OpenTasks/],
 ];
@@ -231,8 +231,8 @@ export class Cloud {
         return success(null);
       case 'readAlarms':
         return success(world.alarms.describe(call.names));
-      case 'countRequests':
-        return success(world.alarms.countRequests(call.fromMs, call.untilMs));
+      case 'readErrors':
+        return success(world.traffic.read(call));
       case 'readStackStatus':
         return success(world.stack.statusOf(call.stackId));
       case 'readConsole': {

@@ -179,10 +179,12 @@ export const defectIn = (workload: WorkloadSpec | undefined): Defect | undefined
  * What is wrong with a version that passes its trial:
  *
  * - errors: the program answers 30% of the requests with an error
+ * - fails: it answers all of them with an error
+ * - drops: it closes the connection of each request, so that the load balancer answers with 502
  * - dies: after five minutes on a node, it exits at every start there
  * - crashes: it is down for some seconds every five minutes
  */
-export const FLAWS = ['errors', 'dies', 'crashes'] as const;
+export const FLAWS = ['errors', 'fails', 'drops', 'dies', 'crashes'] as const;
 
 export const flawIn = (workload: WorkloadSpec | undefined): (typeof FLAWS)[number] | undefined =>
   FLAWS.find((flaw) => flaw === workload?.environment.FLAW);

@@ -92,7 +92,8 @@ export function deploymentIn(words: Words, hasDefaults: boolean): DeploymentSpec
     bakeTimeMs,
     isBakeTimeDefault: (hasDefaults && !words.has('bake')) || undefined,
     alarms: words.list('alarms'),
-    errorAlarms: hasDefaults && (bakeTimeMs ?? 0) >= 6 * MINUTE_MS ? ['errors'] : undefined,
+    errorAlarms: hasDefaults && (bakeTimeMs ?? 0) >= 6 * MINUTE_MS ? ['errors', 'unanswered'] : undefined,
+    sharedBalancers: words.has('shared-balancer') ? ['web'] : undefined,
     maxSurgePercent: words.number('surge') ?? (hasDefaults ? 25 : undefined),
   };
   return JSON.parse(JSON.stringify(deployment));
@@ -172,6 +173,8 @@ export function readSetup(words: Words) {
     hasWeb,
     /** With `none`, only the load balancer checks `web`. */
     health: words.choice('health', 'path', 'command', 'none'),
+    /** The requests to `web` per minute. `load` does not change them. */
+    traffic: words.number('traffic') ?? 300,
     /** How long the requests of `web` take. Without it, they end when their node leaves the load balancer. */
     requestMs: words.time('request'),
     singleton: words.has('singleton') ? words.choice('singleton', 'plain', 'served') : null,
@@ -203,6 +206,8 @@ export function readSetup(words: Words) {
     /** Until this time, no node can download packages in a preparation. */
     indexDownMs: words.time('index-down') ?? 0,
     describeLagMs: words.time('lag') ?? 2 * SECOND_MS,
+    /** From the end of a minute until CloudWatch has its counts of requests. */
+    metricsDelayMs: words.time('metrics-delay') ?? 3 * MINUTE_MS,
     /** How long EC2 lists an instance that has ended. */
     visibleMs: words.time('listed') ?? HOUR_MS,
     /** With `by-name`, EC2 often chooses a larger type of a request than the cheapest one. */

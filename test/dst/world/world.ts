@@ -37,6 +37,7 @@ import { firstSpec, type Setup } from './setup.ts';
 import { Stack } from './stack.ts';
 import { summaryOf } from './summary.ts';
 import { Tasks } from './tasks.ts';
+import { Traffic } from './traffic.ts';
 
 export interface WorldOptions {
   /** Adds the logs of nodes and functions to the timeline. */
@@ -73,6 +74,7 @@ export class World {
   readonly tasks = new Tasks(this);
   readonly stack = new Stack(this);
   readonly alarms: Alarms;
+  readonly traffic: Traffic;
   readonly checks: Checks;
   /** All instances that were ever launched, and those that are pending or running. */
   readonly nodes = new Map<string, Node>();
@@ -120,6 +122,7 @@ export class World {
     this.cloud = new Cloud(this, types);
     this.functions = new Functions(this);
     this.alarms = new Alarms(this);
+    this.traffic = new Traffic(this);
     this.checks = new Checks(this);
     this.spec = this.#writeSpec(firstSpec(setup, this.cloud.templateId));
     this.stack.create();
@@ -372,6 +375,7 @@ export class World {
     }
     const isComplete = serving >= this.slots.size && this.servingSlots === this.slots.size;
     if (this.outageSeconds !== null || isComplete) this.outageSeconds = (this.outageSeconds ?? 0) + Number(!isComplete);
+    this.traffic.everySecond();
     this.checks.everySecond();
   }
 

@@ -16,7 +16,7 @@ import type { Session } from '../account/session.ts';
 import { driftText, type SpecJson } from '../cluster/change-spec.ts';
 import type { Cluster } from '../cluster/open.ts';
 import { trialLog } from '../view/release-issues.ts';
-import { bakeRemainingMs, isRollingOut, rolloutJson, rolloutText } from '../view/rollout.ts';
+import { bakeRemainingMs, isRollingOut, rolloutJson, rolloutText, waitsForMetrics } from '../view/rollout.ts';
 import { checkSafetyInOrder, type Safety } from '../view/safety.ts';
 import { isRollingBack, versionLines } from '../view/versions.ts';
 import { awaitedSpec, type ClusterView, type Issue, type NodeRow, waitsForTasks } from '../view/view.ts';
@@ -239,7 +239,7 @@ function advanceOf(view: ClusterView): Pick<Progress, 'step' | 'isHeld'> {
   const isBaking = rollout?.phase === 'baking' && bakeRemainingMs(view) !== 0;
   return {
     step: nodes.filter((row) => row.condition === 'serving' && !isBehind(row, spec.launch.templateVersion)).length,
-    isHeld: isBaking || nodes.some(waitsForTasks),
+    isHeld: isBaking || waitsForMetrics(view) || nodes.some(waitsForTasks),
   };
 }
 

@@ -12,7 +12,8 @@ import { countText } from '@synkti/core/text/format';
 import { wallMs } from '@synkti/core/time';
 import { type Issue, issueOf, logCommand, type Observed } from './view.ts';
 
-export function findLaunchIssues({ spec, nodes: rows, ended, atMs, refusals, zones, release }: Observed): Issue[] {
+export function findLaunchIssues(observed: Observed): Issue[] {
+  const { spec, nodes: rows, ended, atMs, refusals, zones, release, isRestored } = observed;
   const nodes = [...rows.map(({ node }) => node), ...ended];
   const loops = findLaunchLoops(spec, nodes).flatMap((loop) => {
     const [last] = loop;
@@ -51,10 +52,11 @@ export function findLaunchIssues({ spec, nodes: rows, ended, atMs, refusals, zon
         ? `${instanceId} waits for its replacement. EC2 has no capacity for a spot node (${code}), and the cluster has yet to try on-demand capacity.`
         : `${instanceId} gets no replacement. ${refusalText(found.refusal)}`;
     // The deployment names this way only when it fails, after ten minutes, which is late for a fix during an incident.
-    const blocksTrial = row.old === true && release?.state === 'pending' && lacksQuota(found.refusal);
+    const blocksVersion = row.old === true && (release?.state === 'pending' || isRestored) && lacksQuota(found.refusal);
     const mayStopFirst = !runsOnlyTasks(spec) && !spec.launch.exactVersion && !spec.deployment?.replacesInPlace;
-    const inPlace = ` To let each old node stop before its replacement starts, cancel the deployment, and run: ${IN_PLACE}`;
-    return issueOf('replacement-refused', blocksTrial && mayStopFirst ? text + inPlace : text, [row]);
+    const how = isRestored ? 'deploy the previous version again with' : 'cancel the deployment, and run';
+    const inPlace = ` To let each old node stop before its replacement starts, ${how}: ${IN_PLACE}`;
+    return issueOf('replacement-refused', blocksVersion && mayStopFirst ? text + inPlace : text, [row]);
   });
   return [...loops, ...delayed, ...refused];
 }

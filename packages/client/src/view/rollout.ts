@@ -1,5 +1,5 @@
 /** Says how far the rollout of a version has come: its bake time, its alarms, and why it has ended. */
-import { hasNeverCleared } from '@synkti/core/release/alarms';
+import { metricsWaitMs } from '@synkti/core/release/first-batch';
 import type { RolloutSummary } from '@synkti/core/release/rollout';
 import { alarmsOf } from '@synkti/core/spec/deployment';
 import { elapsedText, several, timeText } from '@synkti/core/text/format';
@@ -22,13 +22,17 @@ export function bakeRemainingMs(view: View): number | null {
   return bakeEndsMs === null ? bakeTimeMs : Math.min(bakeTimeMs, Math.max(0, bakeEndsMs - view.atMs));
 }
 
+/** True while the rollout waits after its first batch. */
+export const waitsForMetrics = ({ rollout, spec, atMs }: View): boolean =>
+  rollout?.waitingSinceMs != null && atMs - rollout.waitingSinceMs < metricsWaitMs(spec);
+
 /** Returns '' if there is nothing to say, as after a rollout that has succeeded. */
 export function rolloutText(view: View): string {
   const { rollout = null } = view;
   if (rollout?.phase === 'failed') return failureText(rollout);
   const leftMs = bakeRemainingMs(view);
   if (rollout === null || leftMs === null) return '';
-  const { phase, bakeTimeMs, ignoredAlarms, newAlarms, outageAlarms, deferredAlarms } = rollout;
+  const { phase, bakeTimeMs, ignoredAlarms, outageAlarms, deferredAlarms } = rollout;
   const total = showDuration(bakeTimeMs);
   // Whole minutes, because `synkti update` prints a line for each change of this text.
   const left =
@@ -39,16 +43,16 @@ export function rolloutText(view: View): string {
     phase === 'baking'
       ? `The new version is baking: ${left} of ${total} left.`
       : `The bake time of ${total} starts when the new version serves on all nodes.`;
-  const earlier = ignoredAlarms.filter((name) => !outageAlarms.includes(name) && !newAlarms.includes(name));
+  const earlier = ignoredAlarms.filter((name) => !outageAlarms.includes(name));
   const alarms = [
-    ...naming('Alarms that this deployment has created are ignored', newAlarms),
     ...naming('Alarms that were already firing are ignored', earlier),
     ...naming('No node was healthy at the start, so these alarms are ignored', outageAlarms),
     ...naming('Alarms that may be about an earlier version must clear before the rollout ends', deferredAlarms),
   ];
   const hasAlarms = alarmsOf(view.spec).length > 0;
   const first = rollout.isFirst && hasAlarms ? 'Alarms do not count, because no other version was serving.' : [];
-  return [bakeTimeMs > 0 ? bake : [], first, alarms].flat().join(' ');
+  const wait = waitsForMetrics(view) ? 'The rollout waits for the metrics of its first nodes.' : [];
+  return [wait, bakeTimeMs > 0 ? bake : [], first, alarms].flat().join(' ');
 }
 
 const roundUp = (ms: number): number => Math.ceil(ms / MINUTE_MS) * MINUTE_MS;
@@ -59,9 +63,9 @@ const naming = (text: string, alarms: readonly string[]): string[] =>
 function failureText({ isPast, endedMs, alarm, reason }: RolloutSummary): string {
   const when = endedMs === null ? '' : ` at ${timeText(endedMs)} UTC`;
   const what = `The ${isPast ? 'last ' : ''}rollout failed${when}`;
-  // The reason for an alarm that has never cleared says what to do about it.
-  const hasAdvice = isPast && alarm !== null && hasNeverCleared(alarm, reason ?? '');
-  if (alarm !== null && !hasAdvice) return `${what}, because the alarm ${printable(alarm)} fired.`;
+  // Any other reason has figures or advice.
+  if (alarm !== null && (reason ?? '').startsWith(`The alarm ${alarm} fired.`))
+    return `${what}, because the alarm ${printable(alarm)} fired.`;
   // While the version is deployed, the issue `version-failed` has the reason.
   return isPast && reason !== null ? `${what}. ${printable(reason)}` : `${what}.`;
 }
@@ -78,7 +82,8 @@ function firingAlarms({ rollout, nodes }: View): Issue[] {
 /** An alarm that the agents cannot read protects nothing. */
 function unwatchedAlarms(view: View): Issue[] {
   if (view.rollout == null || !isRollingOut(view)) return [];
-  const { missingAlarms, alarmError } = view.rollout;
+  const { missingAlarms, countsError } = view.rollout;
+  const alarmError = view.rollout.alarmError ?? countsError;
   const missing = `CloudWatch does not know these alarms of the deployment, so they cannot stop the rollout: ${namesText(missingAlarms)}.`;
   return [
     ...(missingAlarms.length > 0 ? [missing] : []),

@@ -63,10 +63,15 @@ export class Samples {
   readonly #ended: ReadonlyMap<string, Summary>[] = [];
   readonly #timelines = new Map<string, { readonly metric: MetricId; readonly seconds: Map<number, Summary> }>();
   readonly #now: () => number;
+  readonly #minuteMs: number;
 
-  /** @param now the wall clock, in ms */
-  constructor(now: () => number = Date.now) {
+  /**
+   * @param now the wall clock, in ms
+   * @param timeScale how much shorter the emulator's minutes are
+   */
+  constructor(now: () => number = Date.now, timeScale = 1) {
     this.#now = now;
+    this.#minuteMs = timeScale * 60_000;
   }
 
   /** Adds `count` samples with the same value to the current minute. */
@@ -78,7 +83,8 @@ export class Samples {
     this.#current.set(key, merge(known, added));
     if (!this.#timelines.has(key) && this.#timelines.size >= MAX_METRICS_PER_MINUTE) return;
     const seconds = this.#timelines.get(key)?.seconds ?? new Map<number, Summary>();
-    const second = Math.floor(this.#now() / 1_000);
+    // A late service reports a minute at its end, with the time of its start.
+    const second = Math.floor((this.#now() - (LATE_MINUTES.has(metric.Namespace) ? this.#minuteMs : 0)) / 1_000);
     seconds.set(second, merge(seconds.get(second) ?? null, added));
     if (seconds.size > KEPT_SECONDS) seconds.delete(seconds.keys().next().value ?? second);
     this.#timelines.set(key, { metric, seconds });
@@ -91,7 +97,9 @@ export class Samples {
   /** Returns the values of a metric by the start of their period on the wall clock, the oldest first. */
   byPeriod(metric: MetricId, periodMs: number): ReadonlyMap<number, Summary> {
     const periods = new Map<number, Summary>();
+    const late = LATE_MINUTES.get(metric.Namespace);
     for (const [second, summary] of this.#timelines.get(keyOf(metric))?.seconds ?? []) {
+      if (late !== undefined && second * 1_000 + (1 + late) * this.#minuteMs > this.#now()) continue;
       const atMs = Math.floor((second * 1_000) / periodMs) * periodMs;
       periods.set(atMs, merge(periods.get(atMs) ?? null, summary));
     }

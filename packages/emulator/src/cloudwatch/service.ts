@@ -108,7 +108,8 @@ function pageOf(request: DataRequest, series: readonly TrafficSeries[], samples:
   for (const [index, { Id, Label, MetricStat, ReturnData }] of request.MetricDataQueries.entries()) {
     if (!ReturnData || (cursor !== null && index < cursor.index)) continue;
     const span = { startMs, endMs, nowMs };
-    const isOfBalancer = MetricStat.Metric.Namespace === BALANCER_NAMESPACE;
+    // AWS has no shorter periods for a load balancer. The nodes of a rehearsal use them to read its shortened minutes.
+    const isOfBalancer = MetricStat.Metric.Namespace === BALANCER_NAMESPACE && MetricStat.Period >= 60;
     const points = isOfBalancer ? pointsOf(MetricStat, series, span) : customPoints(MetricStat, samples, span);
     if (descending) points.reverse();
     const left = points.filter((point) => isLeft(index, point));
