@@ -23,6 +23,7 @@ import { after, type MonoMs } from '../../time.ts';
 import type { ReadonlyState, Writable } from '../access.ts';
 import { replacementSettledMs } from '../drain/interruption.ts';
 import { findReplacement, predecessors } from '../peers/membership.ts';
+import { runsEverywhere } from '../replicas/reported-replicas.ts';
 import { LONG_AGO, type Step } from '../step.ts';
 import type { Turn } from './canary-state.ts';
 import { countRunningTasks, workloadHealth } from './workload-health.ts';
@@ -97,11 +98,11 @@ function trackIllness(state: Writable<Fields>, workload: string | null, step: St
   }
   if (shared.illness === null && shared.failures === 0) return;
   const history = shared.illness === null ? undefined : repair.histories.get(shared.illness.workload);
-  // A replica that has moved to the canary has not recovered here.
+  // A replica that has moved to the canary has not recovered here. A task worker that works again has no history either.
+  const mayHaveMoved =
+    shared.illness !== null && shared.turn.phase === 'try' && !runsEverywhere(state.spec, shared.illness.workload);
   const isHealthy =
-    history === undefined
-      ? workloadHealth(state) === 'healthy' && (shared.illness === null || shared.turn.phase !== 'try')
-      : history.unhealthySince === null;
+    history === undefined ? workloadHealth(state) === 'healthy' && !mayHaveMoved : history.unhealthySince === null;
   shared.healthySinceMs = isHealthy ? (shared.healthySinceMs ?? step.nowMs) : null;
   // A sick workload often looks healthy for a moment after a restart.
   if (shared.healthySinceMs === null || step.scheduleIfFuture(after(shared.healthySinceMs, timings.restartAfterMs)))

@@ -27,6 +27,7 @@ import type { Step } from '../step.ts';
 import { batchSize } from './batch.ts';
 import { factsOf, type Judged, pollErrors } from './error-counts.ts';
 import type { ErrorReading } from './release-state.ts';
+import type { RolloutWatch } from './rollout-state.ts';
 import { trialTimeMs } from './trial-time.ts';
 
 /** The errors of a rejected version excuse nothing in this many minutes after its last node has left. */
@@ -168,7 +169,7 @@ function passedText(verdicts: readonly NamedVerdict[]): string | undefined {
 }
 
 /** Reports that the first batch serves, if other nodes wait for its verdict. */
-export function findFirstBatch(state: ReadonlyState, rollout: Rollout, step: Step): RolloutEvent | null {
+export function findFirstBatch(state: ReadonlyState, watch: RolloutWatch, rollout: Rollout, step: Step): RolloutEvent | null {
   const { spec, release, gossip, timings } = state;
   const nowMs = awsTimeMs(state, step);
   if (rollout.firstBatch !== undefined || !isLimitedToFirstBatch(spec, release.record, nowMs)) return null;
@@ -177,13 +178,15 @@ export function findFirstBatch(state: ReadonlyState, rollout: Rollout, step: Ste
   const slotsIn = (metas: typeof all): Set<number> => new Set(metas.map(({ slotLaunch }) => slotLaunch.slot));
   const updated = slotsIn(serving.filter(({ revision }) => isCurrent(revision, spec)));
   const waiting = slotsIn(serving.filter(({ slotLaunch }) => !updated.has(slotLaunch.slot)));
+  const isGrowing = all.some(({ provisioning, workload }) => provisioning.length > 0 || workload === 'starting');
+  if (isGrowing || watch.batchGrewMs === null) watch.batchGrewMs = step.nowMs;
   if (updated.size === 0 || waiting.size === 0) return null;
   // An agent of the previous release does not report this, and it can be the watcher after a downgrade.
-  if (!release.watch?.isWatcher && state.identity.slotLaunch.slot !== Math.min(...waiting)) return null;
+  if (!watch.isWatcher && state.identity.slotLaunch.slot !== Math.min(...waiting)) return null;
   // A slot of the batch can wait for its tasks for hours, or never get its node.
-  const isGrowing = all.some(({ provisioning, workload }) => provisioning.length > 0 || workload === 'starting');
-  const patienceMs = isGrowing ? spec.policy.bootTimeoutMs : timings.brokenMs;
-  if (updated.size < batchSize(state) && nowMs - (release.record?.proven?.atMs ?? 0) < patienceMs) return null;
+  const hasStopped = step.nowMs - watch.batchGrewMs >= 2 * timings.recheckMs;
+  const isOverdue = nowMs - (release.record?.proven?.atMs ?? 0) >= spec.policy.bootTimeoutMs;
+  if (updated.size < batchSize(state) && !hasStopped && !isOverdue) return null;
   const percent = Math.min(99, Math.ceil((100 * updated.size) / (updated.size + waiting.size)));
   return { type: 'first-batch-serves', percent };
 }

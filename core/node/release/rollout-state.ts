@@ -20,6 +20,8 @@ export class RolloutWatch {
   observed: { readonly fromMs: WallMs; readonly untilMs: WallMs } | null = null;
   /** The failure that this node has seen. It stands even if its cause is over before S3 takes the report. */
   failed: RolloutEvent | null = null;
+  /** When this node last saw that a node of the first batch may be on its way, or null before the proof. */
+  batchGrewMs: MonoMs | null = null;
   /** True once the metrics have shown this node that the first batch passes. */
   hasBatchPassed = false;
   /** The IDs of the live nodes according to EC2, or null if the node has not just asked for them. */

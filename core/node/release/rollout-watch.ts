@@ -172,7 +172,7 @@ function findEvent(state: Writable<'release'>, watch: RolloutWatch, step: Step):
   if (news) return news;
   if (spec.desired === 0 && isRunning) return { type: 'dropped' };
   if (isRunning && isFirstToServe(state, now.rollout)) return { type: 'served' };
-  const batch = now.phase === 'replacing' ? findFirstBatch(state, now.rollout, step) : null;
+  const batch = now.phase === 'replacing' ? findFirstBatch(state, watch, now.rollout, step) : null;
   if (batch !== null || !watch.isWatcher) return batch;
   const counted = isRunning ? findCountsChange(state, watch, now.rollout, step) : null;
   if (counted !== null) return counted;

@@ -7,7 +7,7 @@ import { MINUTE_MS } from '@synkti/core/units';
 import type { Node } from '../world/node.ts';
 import type { World } from '../world/world.ts';
 import { listedNodes } from './causes.ts';
-import { hasCapacity, isAllBase, poolsOfSlot, workingPools } from './supply.ts';
+import { exceedsQuota, hasCapacity, isAllBase, poolsOfSlot, workingPools } from './supply.ts';
 import { promisedSurge } from './surge.ts';
 import { hasSoundVersion } from './versions.ts';
 import { Violation } from './violation.ts';
@@ -15,6 +15,8 @@ import { hasShare } from './zone-share.ts';
 
 /** The attempts of one launch, and what its caller knows of other nodes and of EC2, are no older than this. */
 const RECENT_MS = 3 * MINUTE_MS;
+/** One agent polls the spec every minute, and tells the others. */
+const SPEC_KNOWN_MS = 1.5 * MINUTE_MS;
 /** Launches avoid a pool for five minutes after the launch that follows its interruption. */
 const RECLAIMED_MS = 5 * MINUTE_MS + RECENT_MS;
 
@@ -25,9 +27,15 @@ export class LaunchChecks {
   hasRefusedOnDemand = false;
   /** The same for Spot. */
   hasRefusedSpot = false;
+  /** The last time at which a quota had no room for another node. */
+  fullQuotaMs = Number.NEGATIVE_INFINITY;
   readonly #world: World;
   /** The last time at which a working Spot node could not have started in each pool. */
   readonly #closedMs = new Map<string, number>();
+
+  /** The last times at which the On-Demand base has filled the whole cluster, and at which it has not. */
+  #allBaseMs = Number.NEGATIVE_INFINITY;
+  #partlyBaseMs = Number.NEGATIVE_INFINITY;
 
   constructor(world: World) {
     this.#world = world;
@@ -36,10 +44,14 @@ export class LaunchChecks {
   /** Runs after each command, and every ten seconds. */
   observe(): void {
     const world = this.#world;
+    if (isAllBase(world)) this.#allBaseMs = world.queue.nowMs;
+    else this.#partlyBaseMs = world.queue.nowMs;
     const open = workingPools(world).filter((pool) => hasCapacity(world, pool, 'spot', world.live));
     for (const pool of world.spec.launch.pools) {
       this.hasRefusedSpot ||= !open.includes(pool);
       this.hasRefusedOnDemand ||= !hasCapacity(world, pool, 'on-demand', world.live);
+      if (exceedsQuota(world, pool, 'spot', world.live) || exceedsQuota(world, pool, 'on-demand', world.live))
+        this.fullQuotaMs = world.queue.nowMs;
       // A deployment that adds a pool must prove it first.
       const isNew = world.deployments.some(
         ({ launch }) => !launch.pools.some((one) => poolName(one) === poolName(pool)),
@@ -59,11 +71,13 @@ export class LaunchChecks {
     const { name, slot, record, launchedBy } = node;
     const world = this.#world;
     const { onDemandBase = 0, onDemandAfter } = world.spec.launch;
-    const mustBeOnDemand = slot < onDemandBase || isAllBase(world) || onDemandAfter === 0;
+    // For a moment after a change of the maximum, a caller can follow either spec.
+    const wasLately = (atMs: number): boolean => world.queue.nowMs - atMs <= SPEC_KNOWN_MS;
+    const mustBeOnDemand = slot < onDemandBase || onDemandAfter === 0 || (isAllBase(world) && !wasLately(this.#partlyBaseMs));
     if (mustBeOnDemand && record.lifecycle === 'spot')
       throw new Violation('Redundancy', `${name} is a Spot node, but its slot must be On-Demand`);
     const isPressed = world.queue.nowMs - world.checks.disturbances.pressedUntilMs < RECENT_MS;
-    if (mustBeOnDemand || isPressed || record.lifecycle === 'spot') return;
+    if (mustBeOnDemand || wasLately(this.#allBaseMs) || isPressed || record.lifecycle === 'spot') return;
     if (world.checks.onDemand.hasReason && (onDemandAfter !== null || hasDeadlines(world))) {
       if (onDemandAfter === null || !this.hasRefusedSpot) world.checks.onDemand.onLaunchForTask(node);
       return;

@@ -9,6 +9,7 @@ import { MINUTE_MS, SECOND_MS } from '@synkti/core/units';
 import { COARSE_MS, type Machine } from '../world/machine.ts';
 import { type Node, names } from '../world/node.ts';
 import { MEMORY_MIB, targetGroupArn, WORKER_STOP_MS } from '../world/setup.ts';
+import type { Task } from '../world/tasks.ts';
 import type { World } from '../world/world.ts';
 import { immovableTasks } from './causes.ts';
 import { isPausedNow } from './supply.ts';
@@ -61,6 +62,9 @@ const isForTasks = ({ sizes }: World, slot: number): boolean => sizes.at(-1)?.si
 /** A newer node replaces an older one. An older node takes its slot back only if it is still there. */
 const mayReplace = ({ slotLaunch, endedMs }: Node, node: Node): boolean =>
   slotLaunch.generation > node.slotLaunch.generation || endedMs === null;
+
+/** A node acts on the last refusal of its launch, and pauses between its attempts. */
+const QUOTA_SEEN_MS = 3 * 60_000;
 
 export class NodeChecks {
   readonly #world: World;
@@ -163,10 +167,7 @@ export class NodeChecks {
     // In a launch loop, the next node comes only after this one has ended, so there is none to wait for.
     if (leaving.cause === 'stop' && node.lastServedMs === null && machine.controller.failedStartsBefore > 0) return;
     // The same holds for a node that makes room in a full quota.
-    const { checks, deployments } = this.#world;
-    const wasRefused = checks.launches.hasRefusedSpot || checks.launches.hasRefusedOnDemand;
-    const mayGoFirst = node.lastIllMs !== null || deployments.some(({ deployment }) => deployment?.replacesInPlace);
-    if (wasRefused && mayGoFirst && machine.controller.release.hasMadeRoom) return;
+    if (leaving.cause === 'update' && this.#mayMakeRoom(node)) return;
     const reserveMs = 120_000 - planDrain(120_000, spec.policy, 0).stoppedBy;
     const { wallMs, nowMs } = machine.context();
     // A notice during a drain does not extend the time that the drain had.
@@ -226,10 +227,8 @@ export class NodeChecks {
     const seemsToServe = ({ machine, lastServedMs }: Node): boolean =>
       machine?.isServing === true || (lastServedMs !== null && queue.nowMs - lastServedMs < STALE_VIEW_MS);
     if (this.#othersInSlot(node).some(seemsToServe)) return;
-    // A user who deploys in place gives up one node at a time while the quota is full.
-    const isInPlace = this.#world.deployments.slice(-2).some(({ deployment }) => deployment?.replacesInPlace);
     const serves = (slot: number): boolean => [...nodes.values()].some((one) => one.slot === slot && seemsToServe(one));
-    if (isInPlace && machine.controller.release.hasMadeRoom && [...slots].every(serves)) return;
+    if (action.includes('update') && [...slots].every(serves) && this.#mayMakeRoom(node)) return;
     // Other slots can serve in place of a node with a rejected version.
     const isRejected = checks.verdicts.maySeemRejected(node) && action.includes('update');
     if (!this.#wasRemoved(node.slot) && !isRejected)
@@ -245,6 +244,24 @@ export class NodeChecks {
         'No harm',
         `${action} the healthy ${node.name}, which leaves ${left.size} of ${required} nodes`,
       );
+  }
+
+  /** True if a quota has lately had no room for another node, and the manual lets this one leave before its replacement. */
+  #mayMakeRoom(node: Node): boolean {
+    const { checks, deployments, live, traffic, queue, tasks } = this.#world;
+    if (queue.nowMs - checks.launches.fullQuotaMs > QUOTA_SEEN_MS) return false;
+    const isBusy = ({ starts }: Task): boolean => {
+      const last = starts.at(-1);
+      return last?.node === node && queue.nowMs - last.atMs > STALE_VIEW_MS;
+    };
+    if ([...tasks.open].some((task) => isBusy(task) && task.lease?.state === 'held')) return false;
+    const hasPeer = live.some((one) => one.slot !== node.slot && queue.nowMs - (one.lastServedMs ?? 0) < STALE_VIEW_MS);
+    return (
+      node.lastIllMs !== null && !node.machine?.isServing ||
+      deployments.slice(-2).some(({ deployment }) => deployment?.replacesInPlace) ||
+      (hasPeer && checks.verdicts.maySeemRejected(node)) ||
+      traffic.hasFailedMost(node)
+    );
   }
 
   /** A node that has not read a higher minimum yet follows the size record alone. */

@@ -6,6 +6,7 @@
  * - It does not fail if it clearly improves on an incident that lasted until it had replaced the former version.
  * - A version that clearly fails requests ends as the deployed one only for a reason of the manual.
  */
+import { TAG } from '@synkti/core/cloud/tags';
 import type { Spec } from '@synkti/core/spec/spec';
 import { MINUTE_MS } from '@synkti/core/units';
 import type { Deployment } from '../world/stack.ts';
@@ -48,6 +49,14 @@ export class ErrorChecks {
       !isShared &&
       this.#world.traffic.incidents.some(({ fromMs, share }) => fromMs > servedMs - MINUTE_MS && share > earlier)
     );
+  }
+
+  /** True if the deployment only brings a machine image, and the requests to the nodes with it justify a failure. */
+  mayFailTrial(): boolean {
+    const { spec, stack, queue, checks } = this.#world;
+    const hasImage = ({ node }: Request): boolean => node?.record.tags[TAG.templateDigest] === spec.launch.templateDigest;
+    const own = this.#minutes(stack.writtenMs, queue.nowMs).flat().filter(hasImage);
+    return checks.verdicts.isPatch(spec) && own.filter(({ cause }) => cause === 'version').length > 3;
   }
 
   #clearlyImproves(spec: Spec, servedMs: number, own: readonly Request[]): boolean {

@@ -33,20 +33,30 @@ export const poolsOfSlot = (world: World, slot: number, pools: readonly PoolSpec
 
 /** True if EC2 would launch such a node in the pool while these nodes keep running. */
 export function hasCapacity(
+  world: World,
+  pool: PoolSpec,
+  lifecycle: 'spot' | 'on-demand',
+  beside: readonly Node[],
+): boolean {
+  const [{ ec2 }, { instanceType, zone }] = [world.cloud, pool];
+  const isOffered = ec2.lock == null && !ec2.lackingFamilies.has(instanceType.split('.')[0] ?? '');
+  if (!isOffered || ec2.pools.get(poolKey(instanceType, zone))?.capacity[lifecycle] === 0) return false;
+  return !exceedsQuota(world, pool, lifecycle, beside);
+}
+
+export function exceedsQuota(
   { cloud: { ec2 } }: World,
-  { instanceType, zone }: PoolSpec,
+  { instanceType }: PoolSpec,
   lifecycle: 'spot' | 'on-demand',
   beside: readonly Node[],
 ): boolean {
   const groupOf = (type: string) => (/^(g|p|hpc)/.test(type) ? 'other' : 'standard');
-  const isOffered = ec2.lock == null && !ec2.lackingFamilies.has(instanceType.split('.')[0] ?? '');
-  if (!isOffered || ec2.pools.get(poolKey(instanceType, zone))?.capacity[lifecycle] === 0) return false;
   const quota = ec2.quotas[lifecycle][groupOf(instanceType)];
-  if (quota == null) return true;
+  if (quota == null) return false;
   const used = beside
     .filter(({ record }) => record.lifecycle === lifecycle && groupOf(record.instanceType) === groupOf(instanceType))
     .reduce((sum, { vCpus }) => sum + vCpus, sizeOf(instanceType).vCpus);
-  return used <= quota;
+  return used > quota;
 }
 
 /** True if the On-Demand base is at least as large as the maximum, so that no node may be Spot. */

@@ -60,6 +60,7 @@ export class VersionChecks {
       verdict === 'failed' &&
       world.isSound(spec) &&
       this.harmedNodes().length === 0 &&
+      !world.checks.rollouts.errors.mayFailTrial() &&
       !world.checks.rollouts.hasFailed
     ) {
       throw new Violation('Progress', 'a sound version is called failed, although no fault has hit its nodes');

@@ -204,10 +204,14 @@ export const DEFECTS: Commands = {
     for (const node of targets(call)) Object.assign(node, { downloadMs: forMs, hasDownloaded: true });
     blind(call);
   },
-  /** The versions that run now fail `percent=` of their requests, but pass their health checks. With `everywhere`, all versions do. */
+  /**
+   * The versions that run now fail `percent=` of their requests, but pass their health checks. 
+   * With `everywhere`, all versions do, and with `oldest`, only that of the oldest node.
+   */
   incident(call) {
     const { world, words } = call;
-    endLater(call, world.traffic.startIncident((words.number('percent') ?? 100) / 100, words.has('everywhere')));
+    const hit = words.has('oldest') ? world.machines.slice(0, 1) : world.machines;
+    endLater(call, world.traffic.startIncident((words.number('percent') ?? 100) / 100, words.has('everywhere') ? null : hit));
   },
   /** The target group of `web` also has targets outside the cluster, which get half of the requests and fail `percent=` of them. */
   'other-targets'(call) {
@@ -221,7 +225,7 @@ export const DEFECTS: Commands = {
   alarm(call) {
     const [{ alarms }, name] = [call.world, call.words.text('name') ?? ''];
     const isOnErrors = call.world.spec.deployment?.errorAlarms?.includes(name);
-    const endIncident = isOnErrors ? call.world.traffic.startIncident(1, false) : null;
+    const endIncident = isOnErrors ? call.world.traffic.startIncident(1, call.world.machines) : null;
     alarms.change(name, 1);
     endLater(call, () => {
       alarms.change(name, -1);

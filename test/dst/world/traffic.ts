@@ -61,10 +61,10 @@ export class Traffic {
     this.#rng = seededRng(`${world.setup.seed} traffic`);
   }
 
-  /** Returns the function that ends it. */
-  startIncident(share: number, isEverywhere: boolean): () => void {
-    const { machines, queue } = this.#world;
-    const versions = isEverywhere ? null : new Set(machines.map(versionOn));
+  /** It hits the versions of these machines, or with null all. Returns the function that ends it. */
+  startIncident(share: number, machines: readonly Machine[] | null): () => void {
+    const { queue } = this.#world;
+    const versions = machines && new Set(machines.map(versionOn));
     const incident: Incident = { share, fromMs: queue.nowMs, untilMs: null, versions };
     this.incidents.push(incident);
     return () => {
@@ -96,7 +96,8 @@ export class Traffic {
     for (this.#due += setup.traffic / 60; this.#due >= 1; this.#due--) {
       const request = this.#send(chosen, isUp);
       if (request === null) this.#refused[minute] = (this.#refused[minute] ?? 0) + 1;
-      else (this.minutes[minute] ??= []).push(request);
+      else if (this.minutes[minute] === undefined) this.minutes[minute] = [request];
+      else this.minutes[minute].push(request);
     }
   }
 
@@ -114,6 +115,16 @@ export class Traffic {
     if (random() < this.failingShareOf(machine))
       return { node, cause: 'version', isUnanswered: flawIn(machine.workloads[0]) === 'drops' };
     return { node, cause: null, isUnanswered: false };
+  }
+
+  /** True if the node's version has failed most of its requests in one of the minutes that CloudWatch can have shown last. */
+  hasFailedMost({ machine }: Node): boolean {
+    const { queue, setup } = this.#world;
+    const isAlike = ({ node }: Request): boolean =>
+      machine !== null && node?.machine != null && versionOn(node.machine) === versionOn(machine);
+    const first = Math.floor((queue.nowMs - Math.max(setup.metricsDelayMs, 2 * MINUTE_MS)) / MINUTE_MS) - 4;
+    const recent = this.minutes.slice(Math.max(0, first)).map((requests) => requests.filter(isAlike));
+    return recent.some((requests) => 2 * requests.filter(({ cause }) => cause !== null).length > requests.length);
   }
 
   failedSince(sinceMs: number): number {
