@@ -15,6 +15,7 @@ import { addRule } from './listener-rule.ts';
 import { closeUnprotectedPaths, isPublicListener, protectedConditions } from './model-paths.ts';
 import { duration } from './validation/cdk-types.ts';
 import { report, within } from './validation/finding.ts';
+import { checkIdleTimeout } from './validation/idle-timeout.ts';
 import {
   boolean,
   checkTypes,
@@ -129,6 +130,7 @@ export class LoadBalancing {
     return new LoadBalancing((context) => {
       const { cluster, scope, vpc, workload } = context;
       report(scope, within('LoadBalancing.listener', findings));
+      checkIdleTimeout(scope, listener, workload);
       const [balancerId, listenerId] = idsOf(listener);
       // A target group can belong to only one load balancer.
       const targetGroup = nodeTargets(scope, `Targets-${balancerId}`, vpc, workload, withDelay(options, context));
@@ -148,10 +150,10 @@ export class LoadBalancing {
    */
   public static targetGroup(targets: elbv2.ITargetGroup): LoadBalancing {
     checkTypes('LoadBalancing.targetGroup', targets, TARGET_GROUP);
-    return new LoadBalancing(() => ({
-      targets,
-      ...(targets instanceof elbv2.ApplicationTargetGroup ? { targetGroup: targets } : {}),
-    }));
+    return new LoadBalancing(({ scope, workload }) => {
+      checkIdleTimeout(scope, targets, workload);
+      return { targets, ...(targets instanceof elbv2.ApplicationTargetGroup ? { targetGroup: targets } : {}) };
+    });
   }
 
   /** Use no load balancer. */

@@ -113,7 +113,7 @@ export function* withUrgentSlots(
   const slots = actions.flatMap((action) => (action.type === 'fill' ? action.slotLaunch.slot : []));
   if (slots.length === 0 || !runsTasks(spec) || catalogOf(spec) !== null || nodes.some(isServing)) return spec;
   const { wallMs } = yield* now();
-  const { tasks } = yield* readQueueHead(spec, wallMs);
+  const { tasks } = yield* readQueueHead(spec, wallMs, nodes);
   const booting = usableNodes(spec, nodes, wallMs).filter(({ lifecycle }) => lifecycle === 'on-demand');
   const lacking = tasks.filter(({ task }) => isUrgent(task, spec, wallMs)).length - booting.length;
   return { ...spec, urgentSlots: slots.slice(0, Math.max(0, lacking)) };
@@ -205,7 +205,7 @@ function* readEmptySlots(
   return { wallMs, records, vacant };
 }
 
-export function* readQueueHead(spec: Spec, wallMs: WallMs): Script<QueueHead> {
+export function* readQueueHead(spec: Spec, wallMs: WallMs, nodes: readonly NodeView[]): Script<QueueHead> {
   const { bucket } = spec;
   const isHopeless = hopelessIn(spec, wallMs);
   const isBlocked = (waiting: WaitingTask): boolean => isHopeless(waiting) || isRefused(spec, waiting.need, wallMs);
@@ -220,7 +220,7 @@ export function* readQueueHead(spec: Spec, wallMs: WallMs): Script<QueueHead> {
     const texts = yield* readWithin(budget, bucket, objects, MAX_OBJECT_BYTES);
     const found = objects.map(({ key }) => tasksIn(key, texts.get(key) ?? ''));
     const open = found.flatMap((some) => some ?? []);
-    const read = yield* withoutEnded(open, leases, bucket, wallMs);
+    const read = yield* withoutEnded(open, leases, bucket, wallMs, nodes);
     for (const task of read) tasks.push(task);
     if (found.includes(null)) break;
     if (!more) return { tasks, isComplete: pages > 0 || open.length > 0 };
@@ -271,6 +271,7 @@ function* withoutEnded(
   leases: Leases,
   bucket: string,
   wallMs: WallMs,
+  nodes: readonly NodeView[],
 ): Script<WaitingTask[]> {
   const { unread, ended } = leases;
   const isAwaited = ({ environment }: TaskSpec): boolean => EXECUTION_VARIABLE in environment;
@@ -298,7 +299,10 @@ function* withoutEnded(
     if (ended.has(key) && !isAwaited(task)) return [];
     const lease = read.get(key);
     if (lease === undefined || !dependsOnLease(task)) return unstarted.get(task) ?? [];
-    return { task: { ...task, resume: resumePoint(lease, task) }, need: currentNeed(task, lease) };
+    // A new node can take a task before its tags say that it serves.
+    const isHeld = nodes.some((node) => node.instanceId === lease.holder && isHolder(node));
+    const need = currentNeed(task, lease, lease.state === 'held' && !isHeld);
+    return { task: { ...task, resume: resumePoint(lease, task) }, need };
   });
 }
 

@@ -101,7 +101,7 @@ function* decide(
   const isAtZero = spec.desired === 0;
   const count = yield* countTasks(scaling, spec.bucket);
   const isRead = count !== null && (catalogOf(spec) !== null || spec.criuFailure !== undefined);
-  const all = !isRead ? UNREAD_QUEUE : count === 0 ? EMPTY_QUEUE : yield* readQueueHead(spec, wallMs);
+  const all = !isRead ? UNREAD_QUEUE : count === 0 ? EMPTY_QUEUE : yield* readQueueHead(spec, wallMs, nodes);
   const hopeless = new Set([...new Set(all.tasks)].filter(hopelessIn(spec, wallMs)));
   const head = { ...all, tasks: all.tasks.filter((task) => !hopeless.has(task)) };
   const others = Math.max(Math.min(1, count ?? 0), (count ?? 0) - (all.tasks.length - head.tasks.length));

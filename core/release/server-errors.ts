@@ -110,7 +110,7 @@ function charged(minutes: readonly Counts[], facts: ErrorFacts): Counts {
 /** Returns the share that the other nodes may have. An incident can be growing, or can come and go. */
 const levelOf = ({ before }: ErrorFacts): number =>
   Math.max(
-    atMost(latest(before, REQUESTS_FOR_LEVEL)),
+    atMost(latest(before, Math.max(REQUESTS_FOR_LEVEL, totalOf(before.slice(-SHORTEST_PERIOD)).requests))),
     shareOf(latest(before, 1)),
     shareOf(totalOf(before.slice(-SHORTEST_PERIOD))),
   );

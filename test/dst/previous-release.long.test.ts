@@ -37,6 +37,20 @@ describe.each(['an upgrade', 'a rollback'])('%s', NEEDS_HISTORY, (change) => {
       end expect nodes flawed = 0`);
   });
 
+  it('bakes with the default settings', async () => {
+    await playMixed(`cluster nodes=4
+      6m deploy template=good
+      end expect deployment ~ ^SUCCESS: This version has served on all nodes for 10m\\. The version`);
+  });
+
+  it('is undone by its server errors', async () => {
+    await playMixed(`cluster nodes=4
+      6m deploy template=good web=fails
+      6m..25m/5s expect serving = 4
+      end expect deployment ~ ^FAILED
+      end expect nodes flawed = 0`);
+  });
+
   it('launches no node twice while returns to Spot and renewals are due', async () => {
     await playMixed(`cluster nodes=4 age=1h
       2m shortage spot for=50m

@@ -145,6 +145,45 @@ describe('the defaults of a service', () => {
     expect(alarmsOf(stack)).toHaveLength(alarms);
   });
 
+  it('count the errors of an imported target group', () => {
+    const { stack, vpc } = newStack(newApp({ context: { 'synkti:ignoreServerErrors': 'true' } }));
+    const targets = elbv2.ApplicationTargetGroup.fromTargetGroupAttributes(stack, 'Targets', {
+      targetGroupArn: 'arn:aws:elasticloadbalancing:us-east-1:111111111111:targetgroup/shop/0123456789abcdef',
+    });
+    const props = { vpc, workload: WEB, loadBalancing: LoadBalancing.targetGroup(targets) };
+    quickly(() => new SynktiCluster(stack, 'Web', props));
+    const template = Template.fromStack(stack);
+    expect(specOf(template)).toContain(`"sharedBalancers":["${WEB.name}"],"ignoresErrors":true`);
+    expect(JSON.stringify(template.toJSON())).toContain(
+      '["cloudwatch:GetMetricData","elasticloadbalancing:DescribeTargetGroups"]',
+    );
+  });
+
+  it('say that a Network Load Balancer counts no errors', () => {
+    const { stack, vpc } = newStack();
+    const loadBalancing = LoadBalancing.targetGroup(new elbv2.NetworkTargetGroup(stack, 'Targets', { vpc, port: 80 }));
+    quickly(() => new SynktiCluster(stack, 'Web', { vpc, workload: WEB, loadBalancing }));
+    Annotations.fromStack(stack).hasInfo('*', Match.stringLikeRegexp('does not count HTTP errors.*deployment.alarms'));
+  });
+
+  it.each([
+    ['the default', undefined, ['The idle timeout of Test/Balancer is 60 s']],
+    ['ten minutes', Duration.minutes(10), []],
+  ])("name a shared load balancer's idle timeout if it is too short for a model: %s", (_, idleTimeout, wanted) => {
+    const { stack, vpc } = newStack();
+    const balancer = new elbv2.ApplicationLoadBalancer(stack, 'Balancer', { vpc, ...(idleTimeout && { idleTimeout }) });
+    const listener = balancer.addListener('Http', { port: 80, defaultAction: elbv2.ListenerAction.fixedResponse(404) });
+    const rule = { priority: 1, conditions: [elbv2.ListenerCondition.hostHeaders(['llm.example.com'])] };
+    const workload = Workload.vllm({ model: 'Qwen/Qwen3-8B' });
+    quickly(
+      () => new SynktiCluster(stack, 'Model', { vpc, workload, loadBalancing: LoadBalancing.listener(listener, rule) }),
+    );
+    const found = Annotations.fromStack(stack).findInfo('*', Match.stringLikeRegexp('idle timeout'));
+    expect(found.map(({ entry }) => String(entry.data).split('.')[0]?.replace(stack.node.path, 'Test'))).toEqual(
+      wanted,
+    );
+  });
+
   it('can be joined by the flag for a full quota', () => {
     const { stack, vpc } = newStack(newApp({ context: { 'synkti:replaceInPlace': 'true' } }));
     quickly(() => new SynktiCluster(stack, 'Web', { vpc, workload: WEB }));

@@ -15,6 +15,7 @@ import { type Spec, slotsOf } from '../../spec/spec.ts';
 import type { Context } from '../../time.ts';
 import { HOUR_MS } from '../../units.ts';
 import type { ReadonlyState } from '../access.ts';
+import { workloadHealth } from '../health/workload-health.ts';
 import { hasWorkingPredecessor } from '../peers/membership.ts';
 import { slotsInBatch } from '../release/batch.ts';
 
@@ -35,7 +36,7 @@ export function poolFacts(state: ReadonlyState, { slot, listed }: Provisioning, 
   // If each sick node sent its canary to another zone, healing the cluster would unbalance it.
   const { isReplacing, shared } = state.repair;
   const suspectsZone = isReplacing && shared.illness?.spansZones !== true;
-  if (suspectsZone || isStoppedUnhealthy(state)) failedZones.push(state.identity.zone);
+  if (suspectsZone || (isStoppedUnhealthy(state) && !worksOnTrial(state))) failedZones.push(state.identity.zone);
   // A new launch in this slot has no list from EC2 yet, and gossip soon forgets a node that has ended.
   const failedGenerations = ctx.nowMs - state.failedReplacements.atMs < HOUR_MS ? state.failedReplacements.zones : {};
   failedZones.push(...Object.keys(failedGenerations));
@@ -74,6 +75,12 @@ function zonesWithoutCanary(tried: readonly string[], suspected: readonly string
   const all = [...tried, ...suspected];
   return tried.length > 0 && zonesOf(spec.launch.pools).every((zone) => all.includes(zone)) ? tried : all;
 }
+
+/** A node on trial reports `starting` even while it works, which says nothing against its zone. */
+const worksOnTrial = (state: ReadonlyState): boolean =>
+  state.release.isOnTrial &&
+  workloadHealth(state) === 'healthy' &&
+  state.targets.every(({ health }) => health?.state !== 'unhealthy');
 
 /** True if this node was already unhealthy when it was told to stop. */
 const isStoppedUnhealthy = ({ leaving, drain, unhealthySinceMs }: ReadonlyState): boolean =>

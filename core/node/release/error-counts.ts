@@ -1,6 +1,6 @@
 /** Reads the counts of requests and server errors from CloudWatch, and cuts them into the minutes that release/server-errors.ts judges. */
 import type { ErrorSeries, Outcome } from '../../cloud/calls.ts';
-import { liveMembers } from '../../gossip/gossip.ts';
+import { members } from '../../gossip/gossip.ts';
 import type { Counts, ErrorFacts } from '../../release/server-errors.ts';
 import { type WallMs, wallMs } from '../../time.ts';
 import type { ReadonlyState, Writable } from '../access.ts';
@@ -63,7 +63,7 @@ function handleCounts(
     return;
   }
   const { series, healthyTargets } = outcome.value;
-  const hasOtherTargets = healthyTargets.some((id) => !liveMembers(gossip).some((member) => member.id === id));
+  const hasOtherTargets = healthyTargets.some((id) => !members(gossip).some((member) => member.id === id));
   const sharedUntilMs = hasOtherTargets ? atMs : (release.errors?.sharedUntilMs ?? null);
   release.errors = { series, fromMs, untilMs, atMs, sharedUntilMs };
   release.errorsFailure = null;

@@ -1,10 +1,11 @@
 /**
- * Applies the rule on server errors (release/server-errors.ts) to a rollout's first batch, to its bake time, and to the trial
- * of a new AMI. The verdicts follow from CloudWatch and the release record alone, so any node can take over from another.
+ * Applies the rule on server errors (release/server-errors.ts) to a rollout's first batch, to its bake time, and to a long
+ * trial or that of a new AMI. The verdicts follow from CloudWatch and the release record alone, so any node can take over from another.
  */
 import { liveMembers } from '../../gossip/gossip.ts';
 import { hasOnlyNewImage } from '../../release/drift.ts';
 import { firstBatchEndMs, isLimitedToFirstBatch, metricsWaitMs, replacesVersion } from '../../release/first-batch.ts';
+import { isProofOf } from '../../release/record.ts';
 import { rolloutState } from '../../release/rollout.ts';
 import type { BakeResult, RolloutEvent } from '../../release/rollout-events.ts';
 import type { Rollout } from '../../release/rollout-format.ts';
@@ -67,6 +68,28 @@ function judgeFirstBatch(state: ReadonlyState, reading: ErrorReading, rollout: R
   return judgePart(state, reading, { servedMs, fromMs: servedMs, untilMs, portion: firstBatch.percent / 100 });
 }
 
+const countServing = ({ gossip }: ReadonlyState): number =>
+  liveMembers(gossip).filter(({ meta }) => meta.workload === 'healthy' && meta.leaving === null).length;
+
+/** True during a trial whose time the app has set. It can be long enough for the metrics to cover it. */
+const isInLongTrial = ({ spec, release }: ReadonlyState): boolean =>
+  spec.policy.trialMs !== null &&
+  release.isOnTrial &&
+  release.passingSinceMs !== null &&
+  !isProofOf(spec, release.record?.proven);
+
+function judgeTrial(state: ReadonlyState, reading: ErrorReading, rollout: Rollout): NamedVerdict[] {
+  const [{ servedMs }, { untilMs }, others] = [rollout, reading, countServing(state)];
+  if (
+    servedMs === undefined ||
+    others === 0 ||
+    !isInLongTrial(state) ||
+    hasRejectedNodesAfter(rollout, servedMs, untilMs)
+  )
+    return [];
+  return judgePart(state, reading, { servedMs, fromMs: servedMs, untilMs, portion: 1 / (others + 1) });
+}
+
 /** Only observed minutes count. In the others, no node was healthy, and the load balancer failed all requests. */
 function judgeBake(state: ReadonlyState, reading: ErrorReading, rollout: Rollout, isFinal: boolean): NamedVerdict[] {
   const { bakingSinceMs: fromMs, observedMs: untilMs = fromMs, servedMs = fromMs, gaps: excluded, startedMs } = rollout;
@@ -88,8 +111,8 @@ function takeNewCounts(state: Writable<'release' | 'calls'>, rollout: Rollout, s
   const now = rolloutState(spec, release.record);
   const { firstBatch } = rollout;
   const batchEndMs = firstBatch === undefined ? 0 : firstBatchEndMs(spec, firstBatch);
-  if (now.phase !== 'baking' && (release.errors?.atMs ?? 0) >= batchEndMs + metricsWaitMs(spec)) return null;
-  if (now.phase !== 'baking' && firstBatch === undefined) return null;
+  const awaitsBatch = firstBatch !== undefined && (release.errors?.atMs ?? 0) < batchEndMs + metricsWaitMs(spec);
+  if (now.phase !== 'baking' && !awaitsBatch && !isInLongTrial(state)) return null;
   const reading = pollErrors(state, servedMs, step, now.phase === 'baking' ? now.endsMs : undefined);
   if (reading === null || reading.atMs === release.errorsJudgedMs) return null;
   release.errorsJudgedMs = reading.atMs;
@@ -105,7 +128,8 @@ export function watchErrors(
   const reading = takeNewCounts(state, rollout, step);
   if (reading === null || !rejectsErrors(state.spec)) return null;
   const batch = judgeFirstBatch(state, reading, rollout);
-  const failed = [...batch, ...judgeBake(state, reading, rollout, false)].find(({ result }) => result === 'fails');
+  const verdicts = [...judgeTrial(state, reading, rollout), ...batch, ...judgeBake(state, reading, rollout, false)];
+  const failed = verdicts.find(({ result }) => result === 'fails');
   return failed ?? (rollout.firstBatch && hasPassed(reading, batch, rollout.firstBatch.sinceMs) ? 'passed' : null);
 }
 
@@ -169,7 +193,12 @@ function passedText(verdicts: readonly NamedVerdict[]): string | undefined {
 }
 
 /** Reports that the first batch serves, if other nodes wait for its verdict. */
-export function findFirstBatch(state: ReadonlyState, watch: RolloutWatch, rollout: Rollout, step: Step): RolloutEvent | null {
+export function findFirstBatch(
+  state: ReadonlyState,
+  watch: RolloutWatch,
+  rollout: Rollout,
+  step: Step,
+): RolloutEvent | null {
   const { spec, release, gossip, timings } = state;
   const nowMs = awsTimeMs(state, step);
   if (rollout.firstBatch !== undefined || !isLimitedToFirstBatch(spec, release.record, nowMs)) return null;
@@ -196,10 +225,10 @@ export function findFirstBatch(state: ReadonlyState, watch: RolloutWatch, rollou
  * failure is kept in `release.imageFailure`.
  */
 export function awaitsImageVerdict(state: Writable<'release' | 'calls'>, passingSinceMs: MonoMs, step: Step): boolean {
-  const { spec, release, gossip, timings, startedMs, launchTimeMs } = state;
+  const { spec, release, timings, startedMs, launchTimeMs } = state;
   if (!rejectsErrors(spec) || !release.isOnTrial || !hasOnlyNewImage(spec, release.record)) return false;
   if (release.imageFailure !== null) return true;
-  const others = liveMembers(gossip).filter(({ meta }) => meta.workload === 'healthy' && meta.leaving === null).length;
+  const others = countServing(state);
   const untilMs = awsTimeMs(state, step);
   const launchedMs = launchTimeMs === null ? startedMs : after(step.nowMs, launchTimeMs - untilMs);
   // A node that is still on trial after its timeout is terminated.

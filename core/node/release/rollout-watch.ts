@@ -74,7 +74,7 @@ export function watchRollout(state: Writable<'release' | 'calls' | 'update'>, st
   // A rollback that halts is tried again instead: see rollback.ts.
   if (isProven && state.update?.isHalted && !isRestored(spec, release.record)) handleHalt(state, watch, step);
   if (rollout !== null && !isRollingBack) watch.failed ??= findFailure(state, watch, rollout, step);
-  const verdict = isProven && !isRollingBack && watch.isWatcher ? watchErrors(state, rollout, step) : null;
+  const verdict = rollout !== null && !isRollingBack && watch.isWatcher ? watchErrors(state, rollout, step) : null;
   if (verdict === 'passed') watch.hasBatchPassed = true;
   else if (verdict !== null) watch.failed ??= errorsEvent(state, verdict, step);
   if (state.phase === 'checking' || step.scheduleIfFuture(watch.dueMs)) return;

@@ -66,7 +66,7 @@ const journals = (body: string): Folder => ({
   ageMs: 60_000,
 });
 
-const head = (): Script<unknown> => readQueueHead(specOf(), NOW_MS);
+const head = (): Script<unknown> => readQueueHead(specOf(), NOW_MS, []);
 const events = (): Script<unknown> => publishTaskEvents(specOf(), NEVER);
 const workdirs = (): Script<unknown> => renewWorkdirs('b', NEVER);
 const MONTH_MS = 30 * 24 * 3_600_000;

@@ -106,6 +106,8 @@ async function rehearse(session: Session): Promise<RunEnd> {
     };
   }
   atEnd(() => deployed.close());
+  // With a page, the user already has the commands for `cdk deploy`. An upgrade first deploys a version of its own.
+  if (settings.keep && settings.ui && stack.upgrade === undefined) deployed.handOver(cloud);
   display.stack = deployed;
   player.host = hostOf(session, deployed);
   const entryPoint = stack.serves ? await deployed.entryPoint() : null;
@@ -373,6 +375,7 @@ async function playScenario(session: Session, stack: StackRun, tasks: TaskRun | 
   await until(() => page?.endAsked === true || isPlayed(), Number.POSITIVE_INFINITY, signal);
   // With a page, the user continues by hand and decides when to stop.
   if (page !== null && player.left === 0) page.waits();
+  if (page !== null && settings.keep) stack.handOver(session.cloud);
   await until(() => page?.endAsked !== false, Number.POSITIVE_INFINITY, signal);
   if (player.left > 0 && !signal.aborted) {
     // A run with a page outlasts its time limit, so only the user can have ended it.

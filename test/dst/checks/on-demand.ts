@@ -46,8 +46,16 @@ export class OnDemandChecks {
     const onSpot = ({ starts }: Task): number => starts.filter(({ node }) => node.record.lifecycle === 'spot').length;
     const lateStarts = (task: Task): number =>
       task.starts.filter(({ atMs, node }) => this.#launched.some((one) => one !== node && isBooting(one, atMs))).length;
-    const moves = ({ starts }: Task): number =>
-      starts.filter(({ node }) => node.record.lifecycle === 'on-demand' && node.cause === 'superseded').length;
+    // The successor that an update has launched for the task can be full when the task moves.
+    const isTaken = (successor: Node, task: Task): boolean =>
+      [...this.#world.tasks.all.values()].some(
+        (one) => one !== task && one.starts.some(({ node }) => node === successor),
+      );
+    const leavesOnDemand = (node: Node, task: Task): boolean =>
+      node.record.lifecycle === 'on-demand' ||
+      this.#launched.some((one) => one.slot === node.slot && isTaken(one, task));
+    const moves = (task: Task): number =>
+      task.starts.filter(({ node }) => node.cause === 'superseded' && leavesOnDemand(node, task)).length;
     const allowed = (task: Task): number => task.spec.run + Math.min(onSpot(task), lateStarts(task)) + moves(task);
     return [...this.#asking].reduce((sum, task) => sum + allowed(task), 0);
   }

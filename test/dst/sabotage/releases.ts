@@ -242,8 +242,8 @@ export const RELEASE_SABOTAGES: readonly Sabotage[] = [
     name: 'an alarm is forgotten while S3 is down',
     breaks: 'design/rollouts.md: a failure that a node has seen stands',
     file: 'core/node/release/rollout-watch.ts',
-    from: 'watch.failed ??=',
-    to: 'watch.failed =',
+    from: 'watch.failed ??= findFailure',
+    to: 'watch.failed = findFailure',
     hint: /passes while S3/,
   },
   {

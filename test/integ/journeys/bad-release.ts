@@ -49,8 +49,8 @@ await journey(async (user) => {
 
   const errors = rehearse(user, 'errors', [1]);
   check(
-    /the deployment failed: .*The alarm \S*ServerErrors\S* fired/.test(errors),
-    'the alarm fails the release',
+    /the deployment failed: .*too many server errors\. .*\d+% \(\d+ of \d+\) of the requests failed/.test(errors),
+    'its share of errors fails the release',
     errors,
   );
   check(errors.includes(RESTORED), 'the former version serves again', errors);

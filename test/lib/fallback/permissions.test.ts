@@ -119,10 +119,6 @@ const ASKED: Readonly<Record<Op, readonly Call[]>> = {
     ['read a missed checkpoint', 's3:GetObject', `${BUCKET}/tasks/unsaved/a.json`],
   ],
   deleteStack: [['delete the stack', 'cloudformation:DeleteStack', STACK_ID]],
-  countRequests: [
-    ['read an alarm', 'cloudwatch:DescribeAlarms', '*'],
-    ['read its metric', 'cloudwatch:GetMetricData', '*'],
-  ],
   createSpotRole: [serviceRole('spot.amazonaws.com')],
   readStackStatus: [['read the status of the stack', 'cloudformation:DescribeStacks', STACK_ID]],
   returnMessage: [
@@ -174,7 +170,6 @@ const OPS: Readonly<Record<Name, readonly Op[]>> = {
     ...EVENT_OPS,
     'writeSpecParameter',
     'readStackStatus',
-    'countRequests',
     'createSpotRole',
     'readConsole',
     'terminate',

@@ -14,7 +14,16 @@ import { workloadsDigest } from '@synkti/core/spec/revision';
 import { type Spec, slotsOf } from '@synkti/core/spec/spec';
 import { sumOf } from '@synkti/core/sum';
 import { wallMs } from '@synkti/core/time';
-import { type Answers, groupText, isHealthyIn, type OpsNode, poolName, targetGroupsOf } from './answers.ts';
+import {
+  type Answers,
+  groupText,
+  isHealthyIn,
+  type OpsNode,
+  poolName,
+  type TargetAnswer,
+  type TargetGroupAnswer,
+  targetGroupsOf,
+} from './answers.ts';
 import { findIssues } from './issues.ts';
 import { replicaHolders } from './replica-issues.ts';
 import {
@@ -104,12 +113,13 @@ function rowOf(
   prices: ReadonlyMap<string, number>,
   answers: Answers,
 ): NodeRow {
+  const old = isOld(node, spec, answers);
   const health = arns.flatMap((arn) => {
     const group = answers.groups.find((one) => one.arn === arn);
     // A group that did not answer has no information about the node.
     if (group === undefined) return [];
     const target = group.targets.find(({ instanceId }) => instanceId === node.instanceId);
-    const isHealthy = isHealthyIn(group, target);
+    const isHealthy = isHealthyIn(group, target) || (old === true && lacksNewPath(node, group, target));
     const check = target?.failedCheck === undefined ? {} : { failedCheck: target.failedCheck };
     return [{ arn, state: target?.state ?? null, reason: target?.reason ?? null, isHealthy, ...check }];
   });
@@ -121,9 +131,19 @@ function rowOf(
     ageMs: Math.max(0, answers.atMs - node.launchTimeMs),
     usdPerHour: node.lifecycle === 'spot' ? (prices.get(poolName(node.instanceType, node.zone)) ?? null) : null,
     ...(volume && { volumeUsdPerHour: volumeUsdPerHour(volume) }),
-    old: isOld(node, spec, answers),
+    old,
   };
 }
+
+/**
+ * A deployment changes the path of the load balancer's health check for the old nodes too. While no target passes that check,
+ * the load balancer sends requests to all of them, so an old node that passes its own check still serves.
+ */
+const lacksNewPath = (node: OpsNode, { targets }: TargetGroupAnswer, target: TargetAnswer | undefined): boolean =>
+  target?.failedCheck?.endsWith('status 404') === true &&
+  node.phase === 'serving' &&
+  !reportsFailure(node) &&
+  targets.every(({ state }) => state !== 'healthy');
 
 function isOld(node: OpsNode, spec: Spec, { release }: Answers): boolean | null {
   // A node that does not serve yet has not reported its workloads.

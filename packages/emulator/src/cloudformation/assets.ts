@@ -102,9 +102,10 @@ export async function publishAssets(
   for (const Bucket of new Set(files.map(({ bucket }) => bucket))) {
     try {
       await s3.send(new CreateBucketCommand({ Bucket }));
-      atEnd(() => s3.send(new DeleteBucketCommand({ Bucket })));
+      // The bucket belongs to no stack, so it stays if `cdk deploy` has added assets of its own.
+      atEnd(() => s3.send(new DeleteBucketCommand({ Bucket })).catch(unlessNamed('BucketNotEmpty')));
     } catch (error) {
-      if (!(error instanceof Error && error.name === 'BucketAlreadyOwnedByYou')) throw error;
+      unlessNamed('BucketAlreadyOwnedByYou')(error);
     }
   }
   for (const { bucket: Bucket, key: Key, source, packaging } of files) {
@@ -113,6 +114,12 @@ export async function publishAssets(
     atEnd(() => s3.send(new DeleteObjectCommand({ Bucket, Key })));
   }
 }
+
+const unlessNamed =
+  (name: string) =>
+  (error: unknown): void => {
+    if (!(error instanceof Error && error.name === name)) throw error;
+  };
 
 function entriesOf(folder: string): ZipEntry[] {
   const entries: ZipEntry[] = [];

@@ -83,7 +83,8 @@ export class DeployedStacks {
   /** Hands the stacks over to the emulator's CloudFormation, so that `cdk deploy` updates them. */
   handOver({ stacks }: RunningEmulator): void {
     for (const [name, stack] of this.#stacks)
-      this.#observers.set(name, stacks.adopt(stack, this.#templates.get(name) as JsonObject));
+      if (!this.#observers.has(name))
+        this.#observers.set(name, stacks.adopt(stack, this.#templates.get(name) as JsonObject));
   }
 
   /** If two stacks have an output of the same name, the later stack counts. */
