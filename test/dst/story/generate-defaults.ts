@@ -11,11 +11,17 @@ export function withDefaults(seed: number, { title, lines }: Story): Story {
   );
   const hasOnlyWeb = !lines.some((line) => /^cluster .*\b(tasks|singleton|replicas)\b/.test(line));
   if (!isFree || !hasOnlyWeb || !dice.chance(0.25)) return { title, lines: ['cluster defaults=off', ...lines] };
+  const errors = new Dice(seed, 'server errors');
   const fullQuota = [
     NEXT,
     '0s quota spot=4 on-demand=0 for=40m',
     dice.chance(0.4) && '0s sicken slot=0',
-    words(`3m deploy web=${dice.pick('good', 'good', 'exits', 'errors')}`, dice.chance(0.4) && 'in-place'),
+    errors.chance(0.3) && '0s incident for=30m',
+    words(
+      `3m deploy web=${dice.pick('good', 'good', 'exits', 'errors')}`,
+      dice.chance(0.4) && 'in-place',
+      errors.chance(0.3) && 'ignore-errors',
+    ),
   ];
-  return { title, lines: [...lines, ...(dice.chance(0.5) ? fullQuota.filter((line) => line !== false) : [])] };
+  return { title, lines: [words('cluster', errors.chance(0.3) && 'shared-balancer'), ...lines, ...(dice.chance(0.5) ? fullQuota.filter((line) => line !== false) : [])] };
 }

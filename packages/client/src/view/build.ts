@@ -1,5 +1,6 @@
 /** Builds the view of a cluster from the responses of AWS. Pure. */
 
+import type { TargetAnswer } from '@synkti/aws/describe';
 import { volumeUsdPerHour } from '@synkti/core/billing';
 import { isMachineCurrent } from '@synkti/core/release/drift';
 import { hasWorkedBefore, releaseState } from '@synkti/core/release/record';
@@ -20,7 +21,6 @@ import {
   isHealthyIn,
   type OpsNode,
   poolName,
-  type TargetAnswer,
   type TargetGroupAnswer,
   targetGroupsOf,
 } from './answers.ts';

@@ -216,3 +216,27 @@ it('counts a slot in the zone of the node that serves it', () => {
   const now = view([opsNode(0), opsNode(0, 2, { phase: null, zone: 'us-east-1b' })]);
   expect(now.zones.filter(({ nodes }) => nodes > 0)).toMatchObject([{ zone: 'us-east-1a', nodes: 1 }]);
 });
+
+it('says that a rollout waits for the metrics of its first batch, which is no stall', async () => {
+  const nodes = [...nodesOf(NEW, 0, 1, 2), ...nodesOf(OLD, 1, 3)];
+  const waiting = (forMs: number): ClusterView =>
+    view(nodes, recordWith({ firstBatch: { sinceMs: wallMs(NOW_MS - forMs), percent: 34 } }), NEW);
+  expect(textOf(waiting(60_000))).toContain('The rollout waits for the metrics of its first nodes.');
+  expect(textOf(waiting(300_000))).not.toContain('waits for the metrics');
+  expect((await planOf(waiting(60_000))).progress?.(waiting(60_000))).toMatchObject({ done: false, isHeld: true });
+});
+
+it.each([
+  ['status 404', 'unhealthy', 3],
+  ['status 503', 'unhealthy', 0],
+  ['status 404', 'healthy', 1],
+] as const)('counts old nodes with %s beside a new one that is %s as %i serving slots', (result, state, serving) => {
+  const [old, trial] = [nodesOf(OLD), nodesOf(NEW, 0, 1, 2)];
+  const failedCheck = `GET /healthz on port 8080 from the load balancer: ${result}`;
+  const targets = [
+    ...old.map((node) => ({ ...target(node, 'unhealthy'), failedCheck })),
+    ...trial.map((node) => target(node, state)),
+  ];
+  const now = view([...old, ...trial], { groups: [{ arn: TARGET_GROUP, targets }] }, NEW);
+  expect(now.slots.filter((slot) => slot.state === 'serving')).toHaveLength(serving);
+});
