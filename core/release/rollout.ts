@@ -184,7 +184,7 @@ export function describeRollout(spec: Spec, record: ReleaseRecord | null): Rollo
   const phase = state.phase === 'replacing' || state.phase === 'baking' ? state.phase : rollout.result;
   if (phase === undefined && !isReturning) return null;
   // Agents of the previous release also list the alarms on server errors.
-  const own = (names: readonly string[] = []): string[] => names.filter((name) => alarmsOf(spec).includes(name));
+  const own = (names: readonly string[] = []): string[] => names.filter((name) => !spec.deployment?.errorAlarms?.includes(name));
   const { deferredAlarms = [], firstBatch, countsError = null } = rollout;
   return {
     phase: phase ?? 'replacing',
@@ -197,7 +197,7 @@ export function describeRollout(spec: Spec, record: ReleaseRecord | null): Rollo
     reason: rollout.reason ?? null,
     ignoredAlarms: own(rollout.ignoredAlarms).filter((name) => !deferredAlarms.includes(name)),
     outageAlarms: own(rollout.outageAlarms),
-    firingAlarms: own(rollout.firingAlarms),
+    firingAlarms: (rollout.firingAlarms ?? []).filter((name) => alarmsOf(spec).includes(name)),
     deferredAlarms: own(deferredAlarms),
     missingAlarms: own(rollout.missingAlarms),
     alarmError: rollout.alarmError ?? (requiresErrorCounts(spec) ? countsError : null),

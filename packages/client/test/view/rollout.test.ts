@@ -221,9 +221,9 @@ it('says that a rollout waits for the metrics of its first batch, which is no st
   const nodes = [...nodesOf(NEW, 0, 1, 2), ...nodesOf(OLD, 1, 3)];
   const waiting = (forMs: number): ClusterView =>
     view(nodes, recordWith({ firstBatch: { sinceMs: wallMs(NOW_MS - forMs), percent: 34 } }), NEW);
-  expect(textOf(waiting(60_000))).toContain('The rollout waits for the metrics of its first nodes.');
+  expect(textOf(waiting(10_000))).toContain('The rollout waits for the metrics of its first nodes.');
   expect(textOf(waiting(300_000))).not.toContain('waits for the metrics');
-  expect((await planOf(waiting(60_000))).progress?.(waiting(60_000))).toMatchObject({ done: false, isHeld: true });
+  expect((await planOf(waiting(10_000))).progress?.(waiting(10_000))).toMatchObject({ done: false, isHeld: true });
 });
 
 it.each([
