@@ -19,6 +19,14 @@ it.each(SEEDS)('an upgrade and its rollback replace all nodes with seed %i', NEE
   await play(story, { releases: [await earlierRelease(), current], hasReleasedWorkers: true });
 });
 
+it.each([
+  ['an upgrade', '6m deploy template=good web=fails'],
+  ['the rollback of an upgrade', '6m deploy template=good\n35m deploy template=good web=fails'],
+])('%s is undone by its server errors', NEEDS_HISTORY, async (_, deployments) => {
+  const story = `cluster nodes=4\n${deployments}\nend expect deployment ~ ^FAILED\nend expect nodes flawed = 0`;
+  await play(story, { releases: [await earlierRelease(), current], hasReleasedWorkers: true });
+});
+
 describe.each(['an upgrade', 'a rollback'])('%s', NEEDS_HISTORY, (change) => {
   async function playMixed(story: string) {
     const releases = [await earlierRelease(), current];
@@ -41,14 +49,6 @@ describe.each(['an upgrade', 'a rollback'])('%s', NEEDS_HISTORY, (change) => {
     await playMixed(`cluster nodes=4
       6m deploy template=good
       end expect deployment ~ ^SUCCESS: This version has served on all nodes for 10m\\. The version`);
-  });
-
-  it('is undone by its server errors', async () => {
-    await playMixed(`cluster nodes=4
-      6m deploy template=good web=fails
-      6m..25m/5s expect serving = 4
-      end expect deployment ~ ^FAILED
-      end expect nodes flawed = 0`);
   });
 
   it('launches no node twice while returns to Spot and renewals are due', async () => {

@@ -30,6 +30,7 @@ const on = (instance: string): Context => ({
 const NEEDED: readonly Call[] = [
   ...launchCalls(),
   ['read the alarms of a deployment', 'cloudwatch:DescribeAlarms', '*'],
+  ['read the counts of server errors', 'cloudwatch:GetMetricData', '*'],
   ['terminate itself', 'ec2:TerminateInstances', SELF, on(SELF)],
   [
     'tag its state',
