@@ -297,7 +297,11 @@ function judgeRollout(
     const isIdle = mayGiveUp && !waitsForMetrics && nodes.filter(isLiveNode).every(isServing);
     const metricsMs = rejectsErrors(spec) ? metricsWaitMs(spec) : 0;
     const waitsForTasks = runsTasks(spec) && wallMs - proof.atMs >= rollout.bakeTimeMs + graceMs + metricsMs;
-    if ((isIdle && idleMs >= graceMs) || (mayGiveUp && waitsForTasks))
+    // Without old nodes, only a sick one delays the bake time. Its repair can take a restart and a boot.
+    const live = nodes.filter(isLiveNode);
+    const awaitsRepair = live.length > 0 && !live.some((node) => isOutdatedNode(node, spec, record));
+    const patienceMs = graceMs + (awaitsRepair ? 2 * spec.policy.bootTimeoutMs : 0);
+    if ((isIdle && idleMs >= patienceMs) || (mayGiveUp && waitsForTasks))
       return { state: 'untried', text: STALLED + unused };
     const alarmError = requiresAlarms(spec) ? rollout.alarmError : null;
     return { state: 'rolling', text: OUT_OF_TIME + unused, alarmError, isIdle };
