@@ -16,6 +16,7 @@ import { addRule } from './listener-rule.ts';
 import { closeUnprotectedPaths, isPublicListener, protectedConditions } from './model-paths.ts';
 import { duration } from './validation/cdk-types.ts';
 import { report, within } from './validation/finding.ts';
+import { checkIdleTimeout } from './validation/idle-timeout.ts';
 import {
   boolean,
   checkTypes,
@@ -143,6 +144,7 @@ export class LoadBalancing {
     return new LoadBalancing((context) => {
       const { cluster, scope, vpc, workload } = context;
       report(scope, within('LoadBalancing.listener', findings));
+      checkIdleTimeout(scope, listener, workload);
       const [balancerId, listenerId] = idsOf(listener);
       // A target group can belong to only one load balancer.
       const targetGroup = nodeTargets(scope, `Targets-${balancerId}`, vpc, workload, withDelay(options, context));
@@ -164,8 +166,9 @@ export class LoadBalancing {
   public static targetGroup(targets: elbv2.ITargetGroup, options: ExistingBalancerOptions = {}): LoadBalancing {
     checkTypes('LoadBalancing.targetGroup', targets, TARGET_GROUP, 'The first argument');
     const findings = checkTypes('LoadBalancing.targetGroup', options, EXISTING_BALANCER);
-    return new LoadBalancing(({ scope }) => {
+    return new LoadBalancing(({ scope, workload }) => {
       report(scope, within('LoadBalancing.targetGroup', findings));
+      checkIdleTimeout(scope, targets, workload);
       const targetGroup = targets instanceof elbv2.ApplicationTargetGroup ? { targetGroup: targets } : {};
       return { targets, ...targetGroup, isPublic: options.internetFacing };
     });
