@@ -56,6 +56,7 @@ export const HEADINGS: Readonly<Record<string, string>> = {
   TaskImage: '`images` of tasks',
   OwnBalancerOptions: '`LoadBalancing.ownBalancer`',
   ListenerOptions: '`LoadBalancing.listener`',
+  ExistingBalancerOptions: 'All existing load balancers',
   TargetOptions: 'All target groups',
   ScalingOptions: 'Scaling by load',
   SqsScalingOptions: '`Scaling.sqs`',
