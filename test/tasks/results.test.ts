@@ -9,7 +9,7 @@ import { RESULT_TOO_LARGE } from '@synkti/core/tasks/queue/reports/result-file';
 import { type Lease, MAX_TAIL } from '@synkti/core/tasks/queue/task';
 import { wallMs } from '@synkti/core/time';
 import { findTasks } from '@synkti/jobs';
-import { fieldText, readResultRows, resultFields } from '@synkti/jobs/reports';
+import { fieldText, lineOf, readResultRows, resultFields } from '@synkti/jobs/reports';
 import { attemptOf } from '@synkti/jobs/test/tasks/fake-queue';
 import { Cluster } from '@synkti/jobs/test/tasks/pipeline-cluster';
 import pc from 'picocolors';
@@ -90,6 +90,7 @@ it.each([
     { ok: false, none: null, steps: 12_345_678 },
     { ok: 'false', steps: '12345678' },
   ],
+  [{ loss: 1.3067131228217844e245 }, { loss: '1.30671e+245' }],
   [{ text: 'x'.repeat(99) }, { text: `${'x'.repeat(37)}...` }],
 ])('shows the result %j as %j', (result, texts) => {
   expect(
@@ -171,4 +172,12 @@ it('prints a very long list in pieces, with all results', async () => {
   expect(JSON.parse(pieces.join('')).tasks.map(({ result }: { result: string }) => result.length)).toEqual(
     Array(6).fill(7_000_000),
   );
+});
+
+it.each([
+  [[0, 5, 5], 'step', [0, 5, 5]],
+  [[0, 5, 0], 'seconds', [0, 1, 2]],
+])('draws the steps %j over %s', (steps, axis, expected) => {
+  const line = lineOf({ name: 'loss', points: steps.map((step, at) => [at, at * 1_000, step, at]), resumes: [] });
+  expect([line.axis, line.points.map(({ x }) => x)]).toEqual([axis, expected]);
 });

@@ -56,6 +56,14 @@ describe('a resume', () => {
     expect(history.curves.series[0]?.resumes).toHaveLength(1);
   });
 
+  it.each([[[3]], [[0, 3]]])('drops the repeated work of a field that is not reported again: %j', (steps) => {
+    const first = withSteps(0, 1, 2, 3, 4, 5);
+    for (const step of [1, 2, 4]) report(first, step, { step, accuracy: step });
+    const history = resumed(first, 1);
+    for (const step of steps) report(history, 100, { step, loss: 7 });
+    expect(history.curves.series[1]?.points.map(([, , step]) => step)).toEqual([1, 2]);
+  });
+
   it('drops the unsaved points without a step, but only once the program reports again', () => {
     const first = new History();
     for (const timeMs of [1, 2, 3]) report(first, timeMs, { loss: timeMs });

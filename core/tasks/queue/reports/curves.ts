@@ -114,12 +114,16 @@ export class History {
 
   /**
    * The first step after a resume tells which work is repeated, also if the program reports after it saves, or loads an older
-   * save. Saved points stay if they precede a reset of the step, as those of an earlier fold do.
+   * save. Saved points stay if they precede a reset of the step, as those of an earlier fold do. A series that the program
+   * may not report again loses its points of that work too.
    */
   #dropFrom(series: Series, first: number): void {
     const { points } = series;
     const resetAt = points.findLastIndex(([, , step], at) => step !== null && step < (points[at - 1]?.[2] ?? step));
     this.#drop(series, (point, at) => (point[2] ?? first - 1) >= first && (at >= resetAt || this.#isUnsaved(point)));
+    const repeated = points.find((point, at) => point !== series.points[at]);
+    if (repeated === undefined || !this.#isUnsaved(repeated)) return;
+    for (const other of this.#inherited) this.#drop(other, ([, timeMs]) => timeMs >= repeated[1]);
   }
 
   /** Keeps the ends of a long series and, of each group of reports, the lowest, the highest, and the first that is not finite. */

@@ -78,10 +78,11 @@ export const seriesJson = ({ series }: Curves): object =>
 
 /**
  * Places a series on its axis: the step, or else the seconds since its first report. Among points with a step, one without it
- * stands at the step before it.
+ * stands at the step before it. A step that goes back, such as the index of a batch, is no axis.
  */
 export function lineOf({ points, resumes }: Series) {
-  const first = points.find((point) => point[2] !== null)?.[2] ?? null;
+  const steps = points.flatMap(([, , step]) => step ?? []);
+  const first = steps.some((step, at) => step < (steps[at - 1] ?? step)) ? null : (steps[0] ?? null);
   let last = first;
   const xOf = ([, timeMs, step]: Point): number => {
     if (last === null) return (timeMs - (points[0]?.[1] ?? 0)) / 1_000;

@@ -145,6 +145,7 @@ function shortText(text: string): string {
 /** Formats a field for a table. It rounds fractions, because programs print all 17 digits of them. */
 export function fieldText(value: FieldValue | undefined): string {
   if (typeof value !== 'number') return String(value ?? '');
+  if (Math.abs(value) > Number.MAX_SAFE_INTEGER) return Number(value.toPrecision(SIGNIFICANT_DIGITS)).toExponential();
   if (Math.abs(value) >= 10 ** SIGNIFICANT_DIGITS) return String(Math.round(value));
   return String(Number(value.toPrecision(SIGNIFICANT_DIGITS)));
 }
