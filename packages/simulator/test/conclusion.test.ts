@@ -22,7 +22,7 @@ it("names Synkti's row with its figures, and the options that select the others"
   expect(text).toContain(
     `${report.policies[1]?.savedPercent.mean.toFixed(1)}% less than ondemand, and completes 8 of 8 tasks`,
   );
-  expect(text).toContain('The difference in cost from greedy is within the noise');
+  expect(text).toContain('The difference in cost between greedy-optimal and greedy is within the noise');
   expect(text).toContain('base capacity.onDemandBase: 3 Only in the simulator: base-naive.');
   expect(reportHtml(report, '')).toMatch(/behaves like greedy-optimal.*greedy-optimal \(Synkti\).*onDemandBase: 3/s);
 });
@@ -42,7 +42,7 @@ it('says so if another policy is cheaper', async () => {
     policies: ['synkti-30', 'synkti-75'],
   });
   expect(conclusionOf(report).sentences.join(' ')).toMatch(
-    /The cheapest policy, synkti-75, costs \$[\d.]+ less, and drops/,
+    /The cheapest policy, synkti-75, costs \$[\d.]+ less than synkti-30, and drops/,
   );
 });
 
@@ -60,7 +60,7 @@ it('calls no policy the cheapest if the table has a cheaper one, and says what t
   const [cheapest] = report.policies.toSorted((a, b) => b.savedPercent.mean - a.savedPercent.mean);
   const text = conclusionOf(report).sentences.join(' ');
   expect(text).toContain(cheapest?.policy === 'synkti' ? 'No other policy' : `cheapest policy, ${cheapest?.policy},`);
-  expect(text).toMatch(/The baseline, ondemand, costs \S+ more, and has all replicas 100% of the time/);
+  expect(text).toMatch(/The baseline, ondemand, costs \S+ more than synkti, and has all replicas 100% of the time/);
 });
 
 it.each(['tasks', 'service', 'scaling'] as const)('explains each default policy for %s', (workload) => {

@@ -144,7 +144,7 @@ function whyWaitingForNode(task: WaitingTask, facts: WaitFacts): WaitReason {
   const suitable = ofKind.filter(({ size }) => holds(size));
   const serving = suitable.filter(({ state }) => state === 'serving').length;
   if (serving > 0 && task.ahead === 0 && task.waitedMs < PICKUP_MS) {
-    return reason('next', 'It is new. A node with room takes it within seconds.');
+    return reason('next', 'It is next. A node with room takes it within seconds.');
   }
   const limit = baseLimitText(facts, task.need) ?? limitText(facts, slots.length);
   // The sizer drops a slot that EC2 refuses, so the reason can outlive all slots of that size.

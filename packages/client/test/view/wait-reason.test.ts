@@ -44,7 +44,7 @@ describe('why a task waits', () => {
       { slots: [] },
       { need: { ...NO_RESOURCES, memoryMiB: 126 * 1024 } },
     ],
-    ['next', 'It is new.', false, {}, { waitedMs: 1_000, ahead: 0 }],
+    ['next', 'It is next.', false, {}, { waitedMs: 1_000, ahead: 0 }],
     ['next', 'synkti logs', false, { running: 0 }],
     ['launching', '2 nodes are being launched.', false, { slots: [SMALL, slot('starting'), slot('empty')] }],
     [

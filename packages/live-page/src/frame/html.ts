@@ -39,7 +39,7 @@ export const pageHtml = (script: string): string => `<!doctype html>
 <div id="charts"></div>
 <p id="curves-legend" class="legend soft"><span>▲ resumed after an interruption or a failure</span><span>✕ NaN or Infinity</span></p>
 <p id="curves-note" class="soft"></p>
-<ul id="runs" aria-label="Tasks. Select one to see its commands."></ul>
+<ul id="runs" aria-label="Tasks of the sweep"></ul>
 <div id="run" hidden><a id="run-link" href="/"></a><ul id="run-commands" aria-label="Commands for the selected task"></ul></div>
 </div>
 <figure id="story-of-task" aria-labelledby="task-summary">

@@ -92,9 +92,14 @@ export function verdictOf(evidence: Evidence): Verdict {
   const excluded = faulted.flatMap((one) => one.excluded.map((path) => ({ path })));
   const reference = referenceOf(evidence);
   const lengthMs = reference && lengthOf(reference);
+  const uncompared = varying.filter(({ rounded }) => rounded === undefined);
   const gaps = [
-    [varying.filter(({ rounded }) => rounded === undefined), 'different in every run'],
-    [faulted.flatMap(({ withoutTimes }) => withoutTimes.map((path) => ({ path }))), 'only its times'],
+    [uncompared.filter(({ path }) => !RECORD.test(path)), 'different in every run'],
+    [uncompared.filter(({ path }) => RECORD.test(path)), 'logs and records of one execution'],
+    [
+      faulted.flatMap(({ withoutTimes }) => withoutTimes.map((path) => ({ path }))),
+      'only the times in it are left out',
+    ],
     [excluded.filter(({ path }) => statePathOf(path) === null), 'excluded'],
     [excluded.filter(({ path }) => statePathOf(path) !== null), 'saved state'],
   ] as const;

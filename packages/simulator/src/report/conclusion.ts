@@ -60,7 +60,7 @@ function comparisonsOf(own: PolicyReport, { policies, baseline, options }: Simul
   const others = policies.filter((one) => one !== own && one.policy !== 'omniscient');
   const compared = others.map((other) => ({ other, ...pairedDifference(other.costs, own.costs) }));
   const describe = (role: string, { other, mean }: (typeof compared)[number]): string =>
-    `The ${role}, ${other.policy}, costs $${Math.abs(mean).toFixed(2)} ${mean < 0 ? 'less' : 'more'}, and ${qualityOf(other, options)}.`;
+    `The ${role}, ${other.policy}, costs $${Math.abs(mean).toFixed(2)} ${mean < 0 ? 'less' : 'more'} than ${own.policy}, and ${qualityOf(other, options)}.`;
   const p99Ms = ({ metrics }: Figures): number => metrics.p99Ms?.mean ?? Number.NaN;
   const [fastest] = compared
     .filter(({ other }) => p99Ms(other) < p99Ms(own))
@@ -77,7 +77,8 @@ function comparisonsOf(own: PolicyReport, { policies, baseline, options }: Simul
       : others.length > 0 && `No other policy${apart} costs less.`,
     others.length > 0 && own.costs.length < 2
       ? 'One run cannot show whether the policies differ. Raise --runs.'
-      : alike.length > 0 && `The difference in cost from ${alike.join(', ')} is within the noise of the runs.`,
+      : alike.length > 0 &&
+        `The difference in cost between ${own.policy} and ${alike.join(', ')} is within the noise of the runs.`,
   ].filter((sentence) => typeof sentence === 'string');
 }
 
