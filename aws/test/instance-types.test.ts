@@ -23,6 +23,7 @@ const REQUIREMENTS: TypeRequirements = {
   memoryMiB: { min: 8192, max: null },
   accelerators: { min: 0, max: 0 },
   acceleratorMemoryMiB: 0,
+  acceleratorMemoryCeilingMiB: null,
   sameAccelerators: false,
   acceleratorTypes: [],
   acceleratorManufacturers: [],

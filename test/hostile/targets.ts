@@ -213,6 +213,7 @@ const REQUIREMENTS: TypeRequirements = {
   memoryMiB: RANGE,
   accelerators: RANGE,
   acceleratorMemoryMiB: 0,
+  acceleratorMemoryCeilingMiB: null,
   sameAccelerators: false,
   acceleratorTypes: [],
   acceleratorManufacturers: [],
