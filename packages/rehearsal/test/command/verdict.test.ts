@@ -281,6 +281,11 @@ describe('with a dated folder for each execution', () => {
 it.each([
   [['epoch 1/3', 'epoch 2/3', 'epoch 3/3'], /^unproven: all result files are excluded/],
   [['epoch 0', 'epoch 1', 'epoch 2', 'Trained for 3 epochs'], /^unproven: all result files are excluded/],
+  [[1, 2, 3].map((step) => `[2027-01-10 10:59:0${step},${step * 317}][main] - step ${step}`), /^unproven: all result/],
+  [['1/2 batch 0', '1/2 batch 10', '2/2 batch 0', '2/2 batch 10', 'took 3.7 s'], /^unproven: all result/],
+  [['1/2 batch 0', '1/2 batch 10', '2/2 batch 0', '2/2 batch 10'], /^unproven: all result/],
+  [['100%|####| 50/50 [00:15<00:00,  3.21it/s]'], /^unproven: all result/],
+  [['100%|####| 50/50 [00:15<00:00,  3.21it/s, loss=0.25]'], /^passed/],
   [['epoch 1 total 0', 'epoch 2 total 1', 'epoch 3 total 7'], /^passed/],
 ])('with all files excluded, judges the lines %j', (lines, verdict) => {
   const texts = { ...MODEL, [LAST_LINE]: `${lines.at(-1)}\n` };
