@@ -143,7 +143,9 @@ function findExcess(facts: ErrorFacts, limit: number): readonly Counts[] | null 
     }
   }
   const whole = charged(minutes, facts);
-  return facts.isFinal && whole.errors >= MANY_ERRORS && shareOf(whole) > limit ? minutes : null;
+  // An excuse needs proof, so too few requests to rule one out don't save a version.
+  const isEnough = whole.errors >= MANY_ERRORS || (facts.portion === 1 && isClearlyAbove(whole, THRESHOLD));
+  return facts.isFinal && isEnough && shareOf(whole) > limit ? minutes : null;
 }
 
 export function judgeErrors(facts: ErrorFacts): ErrorVerdict {

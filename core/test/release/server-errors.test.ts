@@ -46,6 +46,7 @@ describe('a version that serves alone', () => {
     ['30% after 100%', { minutes: steady(300, 90), before: OUTAGE, between: of(300, 250, 190, 120) }, 'improved'],
     ['100% after 20%', { minutes: OUTAGE, before: steady(300, 60) }, 'fails'],
     ['100% after 100%', { minutes: OUTAGE, before: OUTAGE }, 'fails'],
+    ['a few requests of 100% after 100%', { minutes: steady(3, 3, 4), before: steady(3, 3) }, 'fails'],
     ['19% after 20%', { minutes: steady(3_000, 570), before: steady(3_000, 600) }, 'fails'],
     ['30% after a rejected version', { minutes: steady(300, 90), before: OUTAGE, followsRejected: true }, 'fails'],
     ['30% after errors that had ended', { minutes: steady(300, 90), before: of(300, 300, 300, 0) }, 'fails'],
