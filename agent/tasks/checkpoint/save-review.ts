@@ -52,6 +52,8 @@ interface ReviewOptions {
   readonly rows: RestoredRows;
   readonly extras: Extras;
   readonly note: (text: string) => void;
+  /** True once the agent has begun to end the program. */
+  readonly isStopping: () => boolean;
   /** Stops the program, and fails the task. */
   readonly fail: (problem: string) => void;
 }
@@ -121,6 +123,9 @@ export class SaveReview {
     if (loss !== null) return refuse(`the program has not yet written ${quote(shownPath(loss.file))} again`);
 
     if (marker !== null) {
+      // A stop ends the reader of a pipe too, and what that has held back is gone.
+      if (this.#refused?.flaw.kind === 'piped' && (request.hasProgramEnded || this.#options.isStopping()))
+        return refuse(flawText(this.#refused.flaw));
       const flaw = await this.#findFlaw(open, moment, files, awaited ? null : marker);
       if (awaited && flaw !== null && this.#refused === null && elapsedMs < SETTLE_MS) return null;
       if (flaw === null && open.some((file) => isInTransit(file, moment) && !isOfWorker(file, moment))) {

@@ -417,7 +417,15 @@ export class Execution {
     const own = { checkpointFolder: folders.checkpointFolder, visibleFolder: visibleFolders.checkpointFolder };
     const whole = { checkpointFolder: folders.workFolder, visibleFolder: visibleFolders.workFolder };
     const { extras } = this.#workFolder;
-    const review = new SaveReview({ ...options, ...folders, ...initial, extras, fail: (text) => this.#fail(text) });
+    const isStopping = (): boolean => this.#problem !== null || this.#stopTimeoutMs < Number.POSITIVE_INFINITY;
+    const review = new SaveReview({
+      ...options,
+      ...folders,
+      ...initial,
+      extras,
+      isStopping,
+      fail: (text) => this.#fail(text),
+    });
     const checkpoints = new Checkpoints({
       ...options,
       ...folders,
