@@ -116,6 +116,15 @@ file.seek(0); file.write("0\\n1\\n2\\n3\\n")`,
     expect(said).toContain('from 2');
   });
 
+  it('is no checkpoint if the stop has ended the filter', async () => {
+    const script = `import signal
+def stop(*_): child.kill(); child.wait(); synkti.checkpoint.save(2); os._exit(143)
+signal.signal(signal.SIGTERM, stop)
+${CHILD('sort')}`;
+    const { code, said } = await interrupted(script);
+    expect([code, results('fit').rows], said).toEqual([0, ROWS]);
+  });
+
   it('fails a task after three intervals without a checkpoint, and keeps its files', async () => {
     lab.write({
       'a.py': `${START}file = gzip.open("rows.gz", "a")\nwhile True: synkti.checkpoint.save(1); time.sleep(0.2)`,
@@ -168,6 +177,14 @@ if not os.path.exists("out/0/rows"):
   expect([code, said]).toEqual([expected, expect.stringContaining(text)]);
   if (code === 0) expect(results('fit')['out/0/rows']).toBe('0\n1\n');
   else expect(said).not.toContain('"metrics-');
+});
+
+it.skipIf(process.platform !== 'linux')('lets a program abandon a draft with a random name', async () => {
+  const script = `import tempfile
+with tempfile.NamedTemporaryFile("w", dir=".", prefix="rows.csv.", delete=False) as file: print(0, file=file, flush=True); wait()
+os.replace(file.name, "rows.csv")`;
+  const { code, said } = await interrupted(script, '--checkpoint', '.', 'a.py');
+  expect([code, results('fit')['rows.csv']], said).toEqual([0, '0\n']);
 });
 
 it('restores the result and the small files of the home directory, and names the rest', async () => {

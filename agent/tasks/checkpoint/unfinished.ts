@@ -38,8 +38,15 @@ export class UnfinishedFiles {
       // With automatic checkpoints, the scan can be of the folder around the restored one.
       const isSame = (file: FileInfo): boolean =>
         file.inode === info.inode && file.modifiedNs === info.modifiedNs && `/${file.path}`.endsWith(`/${path}`);
-      return files.find(isSame)?.path ?? [];
+      const found = files.find(isSame);
+      return found === undefined || this.#isDraftOfNewFile(found, scan) ? [] : found.path;
     });
+  }
+
+  /** mkstemp(3) adds six or more characters to a name, and makes the file private. So a later execution uses another draft. */
+  #isDraftOfNewFile({ path, mode }: FileInfo, scan: FolderScan): boolean {
+    const finished = mode === 0o600 ? scan.files.get(path.replace(/[._-]\w{6,}$/, '')) : undefined;
+    return finished !== undefined && finished.path !== path && finished.modifiedNs / NS_PER_MS > this.#preparedMs;
   }
 
   /** Returns the list for a new checkpoint: the untouched files, and those that the task is writing now. */

@@ -17,7 +17,7 @@ export const lostRowsText = (path: string, spec: TaskSpec): string =>
   `The resumed program emptied ${pathsText({ files: 1, paths: [path] })}, so its rows from before the interruption would be lost. Append to that file instead, as with open(path, "a"), >>, or tee -a, and write a header only if it is empty. The checkpoint still has the rows, so then ${continueText(spec)}`;
 
 export const brokenFilesText = (paths: readonly string[], spec: TaskSpec): string =>
-  `The program succeeded, but an interruption left these files half written, and it never wrote them again: ${pathsText({ files: paths.length, paths: [...paths] })}. The results that depend on them are probably wrong. To prevent this, write each file under a temporary name, and rename it when it is complete. The checkpoint now has all other files. To let the program write these again, ${continueText(spec)}`;
+  `The program succeeded, but an interruption left these files half written, and it never wrote them again: ${pathsText({ files: paths.length, paths: [...paths] })}. The results that depend on them are probably wrong. To prevent this, write each file under a name that ends in .tmp, and rename it when it is complete. The checkpoint now has all other files. To let the program write these again, ${continueText(spec)}`;
 
 export const changedInputsText = (change: string, spec: TaskSpec): string =>
   `The task cannot resume with the inputs that it began with, because ${change}. Its results would mix both versions. To accept that, ${continueText(spec)}`;
