@@ -215,7 +215,7 @@ export function specWithoutSlots(text: string, parameterVersion: number): string
   if (desired === 0 && scaling === undefined) return null;
   // A deletion does not wait for long requests.
   const hurried = isObject(policy) &&
-    'hurriedDrainMs' in policy && { policy: { ...policy, drainMs: policy.hurriedDrainMs } };
+    typeof policy.hurriedDrainMs === 'number' && { policy: { ...policy, drainMs: policy.hurriedDrainMs } };
   // Readers take the higher of the two versions (`countedSpec`), so the new one must exceed both to count as newer.
   const nextVersion = Math.max(Number.isSafeInteger(version) ? (version as number) : 0, parameterVersion) + 1;
   return ssmJson({ ...rest, ...hurried, desired: 0, version: nextVersion });
