@@ -184,7 +184,8 @@ export function describeRollout(spec: Spec, record: ReleaseRecord | null): Rollo
   const phase = state.phase === 'replacing' || state.phase === 'baking' ? state.phase : rollout.result;
   if (phase === undefined && !isReturning) return null;
   // Agents of the previous release also list the alarms on server errors.
-  const own = (names: readonly string[] = []): string[] => names.filter((name) => !spec.deployment?.errorAlarms?.includes(name));
+  const own = (names: readonly string[] = []): string[] =>
+    names.filter((name) => !spec.deployment?.errorAlarms?.includes(name));
   const { deferredAlarms = [], firstBatch, countsError = null } = rollout;
   return {
     phase: phase ?? 'replacing',

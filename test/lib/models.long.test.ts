@@ -65,7 +65,12 @@ describe('the flag for tool calls', () => {
       /^info: .*make only the relay public/,
       () => ({ loadBalancing: LoadBalancing.ownBalancer({ internetFacing: true }) }),
     ],
-    ['a key behind an unknown load balancer', { environment }, /^info: .*is internal, set internetFacing: false/, unknown],
+    [
+      'a key behind an unknown load balancer',
+      { environment },
+      /^info: .*is internal, set internetFacing: false/,
+      unknown,
+    ],
   ])('is absent for %s', (_, options, advice, props) => {
     const { spec, about } = deploy(options, props, true);
     expect(spec).toContain('--max-model-len=auto');

@@ -73,7 +73,8 @@ export class LaunchChecks {
     const { onDemandBase = 0, onDemandAfter } = world.spec.launch;
     // For a moment after a change of the maximum, a caller can follow either spec.
     const wasLately = (atMs: number): boolean => world.queue.nowMs - atMs <= SPEC_KNOWN_MS;
-    const mustBeOnDemand = slot < onDemandBase || onDemandAfter === 0 || (isAllBase(world) && !wasLately(this.#partlyBaseMs));
+    const mustBeOnDemand =
+      slot < onDemandBase || onDemandAfter === 0 || (isAllBase(world) && !wasLately(this.#partlyBaseMs));
     if (mustBeOnDemand && record.lifecycle === 'spot')
       throw new Violation('Redundancy', `${name} is a Spot node, but its slot must be On-Demand`);
     const isPressed = world.queue.nowMs - world.checks.disturbances.pressedUntilMs < RECENT_MS;

@@ -257,7 +257,7 @@ export class NodeChecks {
     if ([...tasks.open].some((task) => isBusy(task) && task.lease?.state === 'held')) return false;
     const hasPeer = live.some((one) => one.slot !== node.slot && queue.nowMs - (one.lastServedMs ?? 0) < STALE_VIEW_MS);
     return (
-      node.lastIllMs !== null && !node.machine?.isServing ||
+      (node.lastIllMs !== null && !node.machine?.isServing) ||
       deployments.slice(-2).some(({ deployment }) => deployment?.replacesInPlace) ||
       (hasPeer && checks.verdicts.maySeemRejected(node)) ||
       traffic.hasFailedMost(node)

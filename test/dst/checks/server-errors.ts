@@ -54,7 +54,8 @@ export class ErrorChecks {
   /** True if the deployment only brings a machine image, and the requests to the nodes with it justify a failure. */
   mayFailTrial(): boolean {
     const { spec, stack, queue, checks } = this.#world;
-    const hasImage = ({ node }: Request): boolean => node?.record.tags[TAG.templateDigest] === spec.launch.templateDigest;
+    const hasImage = ({ node }: Request): boolean =>
+      node?.record.tags[TAG.templateDigest] === spec.launch.templateDigest;
     const own = this.#minutes(stack.writtenMs, queue.nowMs).flat().filter(hasImage);
     return checks.verdicts.isPatch(spec) && own.filter(({ cause }) => cause === 'version').length > 3;
   }

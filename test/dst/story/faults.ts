@@ -205,13 +205,16 @@ export const DEFECTS: Commands = {
     blind(call);
   },
   /**
-   * The versions that run now fail `percent=` of their requests, but pass their health checks. 
+   * The versions that run now fail `percent=` of their requests, but pass their health checks.
    * With `everywhere`, all versions do, and with `oldest`, only that of the oldest node.
    */
   incident(call) {
     const { world, words } = call;
     const hit = words.has('oldest') ? world.machines.slice(0, 1) : world.machines;
-    endLater(call, world.traffic.startIncident((words.number('percent') ?? 100) / 100, words.has('everywhere') ? null : hit));
+    endLater(
+      call,
+      world.traffic.startIncident((words.number('percent') ?? 100) / 100, words.has('everywhere') ? null : hit),
+    );
   },
   /** The target group of `web` also has targets outside the cluster, which get half of the requests and fail `percent=` of them. */
   'other-targets'(call) {

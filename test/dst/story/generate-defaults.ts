@@ -23,5 +23,12 @@ export function withDefaults(seed: number, { title, lines }: Story): Story {
       errors.chance(0.3) && 'ignore-errors',
     ),
   ];
-  return { title, lines: [words('cluster', errors.chance(0.3) && 'shared-balancer'), ...lines, ...(dice.chance(0.5) ? fullQuota.filter((line) => line !== false) : [])] };
+  return {
+    title,
+    lines: [
+      words('cluster', errors.chance(0.3) && 'shared-balancer'),
+      ...lines,
+      ...(dice.chance(0.5) ? fullQuota.filter((line) => line !== false) : []),
+    ],
+  };
 }

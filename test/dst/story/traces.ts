@@ -8,7 +8,12 @@ interface Times {
 }
 
 /** As in the simulator, a zone's nodes get their notices before it loses its capacity, and later nodes get a shorter one. */
-export function faultsOf({ data, gapMs }: Trace, zone: string, startTick: number, { durationMs, noticeMs }: Times): string[] {
+export function faultsOf(
+  { data, gapMs }: Trace,
+  zone: string,
+  startTick: number,
+  { durationMs, noticeMs }: Times,
+): string[] {
   const isUp = (tick: number): boolean => (data[(startTick + tick) % data.length] ?? 0) > 0;
   const lines: string[] = [];
   for (let tick = 0; tick * gapMs < durationMs; tick++) {
@@ -24,4 +29,3 @@ export function faultsOf({ data, gapMs }: Trace, zone: string, startTick: number
   }
   return lines;
 }
-

@@ -178,7 +178,10 @@ function reliability(report: SimulationReport): Chart {
     layout: {
       xaxis: { title: { text: 'USD' } },
       // Two decimals would turn an availability of 99.996% into 100%, and a slowdown of 1.004 into 1.
-      yaxis: { title: { text: axis }, hoverformat: key === 'meanSlowdown' ? '.4f' : key === 'availabilityPercent' ? '.3f' : ',.2f' },
+      yaxis: {
+        title: { text: axis },
+        hoverformat: key === 'meanSlowdown' ? '.4f' : key === 'availabilityPercent' ? '.3f' : ',.2f',
+      },
       hoverlabel: { namelength: -1 },
     },
     heightPx: 440,

@@ -96,7 +96,17 @@ export const COLORS = {
 export const SERIES = Object.values(COLORS);
 
 export const PATTERNS = ['', '/', 'x', '.', '\\', '-', '+'] as const;
-export const SYMBOLS = ['circle', 'square', 'diamond', 'triangle-up', 'cross', 'star', 'hexagon', 'x', 'pentagon'] as const;
+export const SYMBOLS = [
+  'circle',
+  'square',
+  'diamond',
+  'triangle-up',
+  'cross',
+  'star',
+  'hexagon',
+  'x',
+  'pentagon',
+] as const;
 export const DASHES = ['solid', 'dash', 'dot', 'dashdot', 'longdash'] as const;
 
 /** Selects an element of a short list, and starts again after the last one. */
