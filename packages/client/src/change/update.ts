@@ -46,8 +46,10 @@ export async function updatePlan(
     restored !== undefined &&
     (restored.verdict ?? 'good') === 'good' &&
     digestOf(restored.revision) === workloadsDigest(view.spec);
+  // CloudFormation's rollback copies the former template. The agents keep the nodes of the original, and so does this command.
+  const isWatching = wanted === now && isRollingBack(view);
   const isToReplace = (row: NodeRow): boolean =>
-    isRollback ? row.node.templateVersion !== wanted : isBehind(row, wanted);
+    isRollback ? row.node.templateVersion !== wanted : isBehind(row, isWatching ? null : wanted);
   const old = view.nodes.filter(
     (row) => row.condition !== 'ending' && isToReplace(row) && slotsOf(view.spec).has(row.node.slotLaunch?.slot ?? -1),
   );
@@ -122,7 +124,7 @@ export async function updatePlan(
       );
     },
     progress: (seen) => ({
-      ...(failureSince(view, seen) ?? rolled(seen)),
+      ...(failureSince(view, seen) ?? rolled(seen, isWatching)),
       ...advanceOf(seen),
       facts: { rollout: rolloutJson(seen) },
     }),
@@ -144,8 +146,9 @@ const AROUND_BOOT_MS = 480_000;
 
 const WATCHING: Safety = { safe: true, why: 'The command only watches. The agents check each disruption themselves.' };
 
-/** True if the node has another version of the launch template, or other workloads than the spec. */
-const isBehind = ({ node, old }: NodeRow, version: number): boolean => node.templateVersion !== version || old === true;
+/** True if the node has another version of the launch template, or other workloads than the spec. @param version null accepts a copy */
+const isBehind = ({ node, old }: NodeRow, version: number | null): boolean =>
+  old === true || (version !== null && node.templateVersion !== version);
 
 /** Null: no node has a version tag. */
 function oldestVersion(rows: readonly NodeRow[]): number | null {
@@ -184,10 +187,10 @@ function failureSince({ rollout: before }: ClusterView, view: ClusterView): Prog
  * Done when every node runs the version of the spec, every slot serves, and the bake time is over. Fails if that version
  * or a new subnet has failed.
  */
-export function rolled(view: ClusterView): Progress {
+export function rolled(view: ClusterView, acceptsCopies = false): Progress {
   const { desired, launch } = awaitedSpec(view);
   const live = view.nodes.filter(({ condition }) => condition !== 'ending');
-  const old = live.filter((row) => isBehind(row, launch.templateVersion));
+  const old = live.filter((row) => isBehind(row, acceptsCopies ? null : launch.templateVersion));
   const serving = view.slots.filter(({ state }) => state === 'serving').length;
   const slots = old.flatMap(({ node }) => node.slotLaunch?.slot ?? []);
   const rest =

@@ -150,6 +150,19 @@ it('says which version has failed, before and during the rollback', async () => 
   expect(textOf(delayed)).toContain('The rollback is delayed, and 2 nodes still have the rejected version.');
 });
 
+it('only watches a rollback, although the good nodes have the original of the copied template', async () => {
+  const spec = { ...OLD, launch: { ...OLD.launch, templateDigest: 'same' } };
+  const good = (slot: number) =>
+    opsNode(slot, 1, { workloads: workloadsDigest(OLD), templateVersion: 1, templateDigest: 'same' });
+  const record = recordWith({ ...ALARM, isPast: true }, { proven: provenOf(spec), previous: null });
+  const plan = await planOf(view([...nodesOf(NEW, 0, 1, 2), good(1), good(2)], record, spec));
+  expect([plan.title, plan.steps[0]]).toEqual([
+    'Watch the rollback of cluster "web"',
+    expect.stringContaining('Replace 1 node '),
+  ]);
+  expect(plan.progress?.(view([0, 1, 2].map(good), record, spec))).toMatchObject({ done: true });
+});
+
 it('shows that a node on trial gets requests', () => {
   const trial = opsNode(0, 2, { trial: workloadsDigest(NEW) });
   const seen = view([...nodesOf(OLD), trial], recordWith({}, { proven: provenOf(OLD), previous: null }), NEW);
