@@ -152,8 +152,12 @@ export function unsetKeyVariable(workload: Workload): string | undefined {
   return name === undefined || isSet(workload, name) || command.includes(`${name}=`) ? undefined : name;
 }
 
-const commandOf = ({ _container, _command = [] }: Workload): string =>
-  [..._command, ...(_container?.entryPoint ?? []), ...(_container?.args ?? [])].join(' ');
+/** Returns the key if it is the mere name of a variable, because no shell replaces it. */
+export const unexpandedKey = (workload: Workload): string | undefined =>
+  /(?:^|\0)--api[-_]key[=\0]("?\$[{(]?\w+[})]?"?)(\0|$)/.exec(commandOf(workload, '\0'))?.[1];
+
+const commandOf = ({ _container, _command = [] }: Workload, separator = ' '): string =>
+  [..._command, ...(_container?.entryPoint ?? []), ...(_container?.args ?? [])].join(separator);
 
 const isSet = ({ _options: { environment, secrets } }: Workload, name: string | undefined): boolean =>
   name !== undefined && Boolean(secrets?.[name] || environment?.[name]);

@@ -7,7 +7,15 @@
  */
 import { aws_elasticloadbalancingv2 as elbv2, Stack } from 'aws-cdk-lib';
 import { type Construct, Dependable, type IConstruct } from 'constructs';
-import { hasKey, isPublicListener, serverOf, unprotectedPaths, unsetKeyVariable, VLLM } from '../model-paths.ts';
+import {
+  hasKey,
+  isPublicListener,
+  serverOf,
+  unexpandedKey,
+  unprotectedPaths,
+  unsetKeyVariable,
+  VLLM,
+} from '../model-paths.ts';
 import type { Workload } from '../workload.ts';
 import type { Registration } from './facts.ts';
 import { type Finding, isAcknowledged } from './finding.ts';
@@ -43,8 +51,10 @@ export function* publicModelProblems(
   const paths = [...new Set(ways.flatMap(({ unprotected }) => unprotected))];
   for (const model of models) {
     const problem = `${reach} use the model of workload ${model.name}`;
-    const unset = unsetKeyVariable(model);
-    if (unset !== undefined) {
+    const [literal, unset] = [unexpandedKey(model), unsetKeyVariable(model)];
+    if (literal !== undefined) {
+      yield `${problem}, because it has no API key but the text ${literal}, which only a shell would replace. ${keyAdvice(model)} ${otherwise(ID)}`;
+    } else if (unset !== undefined) {
       yield `${problem}, because it has no API key: its command uses $${unset}, which is not set. Add ${unset} to its secrets. ${otherwise(ID)}`;
     } else if (!hasKey(model)) {
       yield `${problem}, because it has no API key. ${keyAdvice(model)} ${otherwise(ID)}`;
@@ -63,7 +73,7 @@ function keyAdvice(model: Workload): string {
   const why = server
     ? `${server.name} reads no variable for it`
     : 'Synkti does not know which variable this server reads';
-  return `${why}, so let a shell pass the secret to --api-key.`;
+  return `${why}, so let a shell pass the secret, as in args: ['sh', '-c', 'exec ... --api-key "$API_KEY"'].`;
 }
 
 function waysTo({ targets, isPublic: stated }: Registration): readonly Way[] {

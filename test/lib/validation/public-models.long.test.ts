@@ -87,6 +87,7 @@ describe('a model on the internet', () => {
     ['a plain container of vLLM', Workload.container({ image: 'vllm/vllm-openai:1', port: 8000 }), true],
     ['a client of vLLM', Workload.container({ image: 'vllm-chat:1', port: 8000, args: ['http://vllm:80'] }), false],
     ['a flag in a script', openAi('lmsysorg/sglang:1', { ...SCRIPT, environment: { KEY: 'key' } }), false],
+    ['a variable without a shell', openAi('sglang:1', { args: ['--api-key', '$K'], environment: { K: 'key' } }), true],
     ['a flag in a script without its variable', openAi('lmsysorg/sglang:1', SCRIPT), true],
   ])('needs a key: %s', (_, workload, fails) => {
     expect(direct(workload)).toMatch(fails ? /has no API key/ : /^$/);
