@@ -11,6 +11,7 @@
  */
 import { liveMembers } from '../../gossip/gossip.ts';
 import type { Meta } from '../../gossip/member.ts';
+import { isLimitedToFirstBatch } from '../../release/first-batch.ts';
 import { formerVersion, type ReleaseRecord, releaseState } from '../../release/record.ts';
 import { activeRollout } from '../../release/rollout.ts';
 import { type Counts, failsMost } from '../../release/server-errors.ts';
@@ -26,6 +27,7 @@ import { type LeaveFields, leave } from '../drain/draining.ts';
 import { countRunningTasks, isBroken } from '../health/workload-health.ts';
 import { everySlotServes, findReplacement } from '../peers/membership.ts';
 import type { Step } from '../step.ts';
+import { mustWaitForPeers } from './batch.ts';
 import { minutesIn, pollErrors, spanBefore } from './error-counts.ts';
 import { isBooting } from './recovery.ts';
 import { goesFirst } from './rejected.ts';
@@ -43,6 +45,9 @@ function blockedLaunch(state: Writable<'release' | 'calls'>, step: Step): Provis
   const isDown = isBroken(state, step) && !isBooting(state, step);
   if (isDown) return own;
   if (!isFirstInLine(state) || !everySlotServes(state, { countsSelf: true })) return null;
+  // This node can have begun its update during the trial, when no old node held the place of the first batch.
+  if (isLimitedToFirstBatch(spec, state.release.record, awsTimeMs(state, step)) && mustWaitForPeers(state, true, step))
+    return null;
   // A rollback restores a spec without the option, but the rejected version must leave in the way in which it came.
   const isRejected = goesFirst(state, state) && (state.release.cameInPlace || hasServingPeer(state));
   return spec.deployment?.replacesInPlace || isRejected || failsMostRequests(state, step) ? own : null;
