@@ -55,7 +55,7 @@ export function findLaunchIssues(observed: Observed): Issue[] {
     const blocksVersion = row.old === true && (release?.state === 'pending' || isRestored) && lacksQuota(found.refusal);
     const mayStopFirst = !runsOnlyTasks(spec) && !spec.launch.exactVersion && !spec.deployment?.replacesInPlace;
     const how = isRestored ? 'deploy the previous version again with' : 'cancel the deployment, and run';
-    const inPlace = ` To let each old node stop before its replacement starts, ${how}: ${IN_PLACE}`;
+    const inPlace = `\nTo let each old node stop before its replacement starts, ${how}: ${IN_PLACE}`;
     return issueOf('replacement-refused', blocksVersion && mayStopFirst ? text + inPlace : text, [row]);
   });
   return [...loops, ...delayed, ...refused];
