@@ -19,7 +19,7 @@ const FIXED: Readonly<Record<string, readonly string[]>> = {
   ],
   'Only the host reads them, to start and to check a program.': [
     ...['secrets', 'variablesDigest', 'roleArn', 'workingDirectory', 'peerPorts', 'health', 'healthCommand'],
-    ...['useImageUser', 'needsInstanceMetadata', 'shmSizeMiB', 'suspend.criuFolder', 'inspection'],
+    ...['useImageUser', 'needsInstanceMetadata', 'shmSizeMiB', 'suspend.criuFolder', 'inspection', 'objects'],
   ].map((name) => `workloads.${name}`),
 };
 

@@ -6,6 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
  * changelog must describe each change that users notice.
  */
 const CHANGES: readonly string[] = [
+  'deployment.sharedBalancers.*',
   'policy.reconcileMs',
   'policy.drainMs',
   'policy.hurriedDrainMs',
